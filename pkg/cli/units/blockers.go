@@ -84,7 +84,7 @@ func (c *unitCommand) warnOfOverride(ctx context.Context) error {
 		c.Warn("the server reports no blocker now. A blocker that appears before the command is executed is ignored too.")
 	default:
 		for _, blocker := range unit.Status.Blockers {
-			if blocker.Overridable {
+			if blocker.Overridable || c.beginsManualRun() && frontend.OverridableInManual(blocker) {
 				c.Warn("--override ignores: %s", blocker.Message)
 			} else {
 				c.Warn("--override does not ignore: %s", blocker.Message)

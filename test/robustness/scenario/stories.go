@@ -20,6 +20,7 @@ var (
 	withMachine         = StoryPlant{Name: "machine", machine: true}
 	withButtonsMixer    = StoryPlant{Name: "buttons and mixer", buttons: true, mixer: true}
 	withOutputMixer     = StoryPlant{Name: "output and mixer", mixer: true}
+	withResetStep       = StoryPlant{Name: "output and reset sequence", resets: true}
 )
 
 // What users do.
@@ -30,6 +31,8 @@ var (
 	clearStop         = act("CLEAR", history.Command{Unit: storyUnit, Name: v1alpha1.CommandClear})
 	reset             = act("RESET", history.Command{Unit: storyUnit, Name: v1alpha1.CommandReset})
 	resetWithOverride = act("RESET with override", history.Command{Unit: storyUnit, Name: v1alpha1.CommandReset, Override: true})
+	skipReset         = act("manual RESET with override",
+		history.Command{Unit: storyUnit, Name: v1alpha1.CommandReset, WithoutSteps: true, Override: true})
 	start             = act("start", Start{Unit: storyUnit})
 	startWithOverride = act("start with override", Start{Unit: storyUnit, Override: true})
 	manualRun         = act("manual run with override", Start{Unit: storyUnit, Override: true, ManualFor: time.Hour})
@@ -176,7 +179,10 @@ func overriddenStops() []Story {
 		// A sensor without a value refuses a manual run.
 		tell(plantsWithSensor(), bypassSensor.and(unplug), manualRun.then(StopPending), takeOut, plugIn.then(Stands)),
 		tell(plantsWithSensor(), bypassSensor.and(unplug), stop, manualRun.then(StopPending), plugIn.then(Stands)),
-		tell(plants, unplug, startWithOverride, plugIn.then(delivered), start.then(Runs)),
+		// An override begins no sequence that would fail at the device.
+		tell(plants, unplug, startWithOverride.then(Refused), plugIn.then(delivered), start.then(Runs)),
+		tell([]StoryPlant{withResetStep},
+			unplug, stop, resetWithOverride.then(Refused), skipReset.then(StopPending|NoAlarm), plugIn.then(delivered), start.then(Runs)),
 		tell(few, unplug, stop, hangRuntime.and(resetWithOverride).then(StopPending), plugIn.then(delivered)),
 		tell(few, unplug, stop, hangRuntime.and(wait).and(wait).and(resetWithOverride).then(StopPending), plugIn.then(delivered)),
 		tell(few, unplug, stop, resetWithOverride, restartServer.then(StopPending), plugIn.then(delivered)),

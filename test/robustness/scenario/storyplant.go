@@ -27,6 +27,8 @@ type StoryPlant struct {
 	watchdog         bool
 	// heater adds an Output at the PLC, and mixer one at a second device.
 	heater, mixer bool
+	// resets adds a reset sequence that writes the Output of the pump.
+	resets bool
 }
 
 // over returns the plant with another protocol.
@@ -107,6 +109,9 @@ func (p StoryPlant) unit() Unit {
 	}
 	unit.Sequences[v1alpha1.SequenceStart] = start
 	unit.Sequences[v1alpha1.SequenceRestart] = start
+	if p.resets {
+		unit.Sequences[v1alpha1.SequenceReset] = []v1alpha1.Step{write(start[0].Write.Tag, false)}
+	}
 	if p.watchdog {
 		declare(
 			&unit.LogicTags,

@@ -87,6 +87,7 @@ func (b *statusBuilder) advise() ([]v1alpha1.UnitBlocker, *v1alpha1.UnitAdvice) 
 	for _, rule := range a.adviceRules() {
 		if advice := rule(a); advice != nil {
 			advice.Commands = a.available
+			advice.Steps = a.withReturnToService(advice.Steps)
 			// These steps come before the rule's own: reminders to end bypasses, and the request to make the equipment safe locally.
 			advice.Steps = append(a.checkOfBypasses(), advice.Steps...)
 			finishMessages(advice)

@@ -114,7 +114,7 @@ func (a advisor) adviseOnAllows(tripped []*v1alpha1.Interlock) *v1alpha1.UnitAdv
 	}
 	advice := &v1alpha1.UnitAdvice{Fallback: bypassStep(first.Name)}
 	if first.Instruction != "" {
-		advice.Steps = append(advice.Steps, checkStep(first.Name, first.Instruction))
+		advice.Steps = append(advice.Steps, checkStep(first.Name, a.instructionOf(first)))
 	}
 	advice.Steps = append(advice.Steps, v1alpha1.AdviceStep{
 		Action: v1alpha1.AdviceOperate, Object: first.Name, Tags: writable,
@@ -166,11 +166,19 @@ func (a advisor) repairSensor() *v1alpha1.UnitAdvice {
 
 // adviseOnSensor returns the advice for a tag without a good value.
 func (a advisor) adviseOnSensor(tag string, fallback *v1alpha1.AdviceStep) *v1alpha1.UnitAdvice {
-	if a.tagOutOfService(tag) {
-		device := a.tagOf(tag).IOModuleRef.Name
-		return adviseRepair(tag, "Repair "+device+", which is out of service and has no value for "+tag+".", fallback)
+	return adviseRepair(tag, a.sensorInstruction(tag), fallback)
+}
+
+// sensorInstruction returns what to repair for a tag without a good value: its device, or else its sensor.
+func (a advisor) sensorInstruction(tag string) string {
+	switch device := a.moduleNamed(a.tagOf(tag).IOModuleRef.Name); {
+	case a.outOfService(device):
+		return "Repair " + device.name + ", which is out of service and has no value for " + tag + "."
+	case device.found && !a.works(device.name):
+		return "Repair " + device.name + " or its connection, because " + tag + " has no value."
+	default:
+		return "Check the real value of " + tag + " locally. If it is normal, repair the sensor."
 	}
-	return adviseRepair(tag, "Check the real value of "+tag+" locally. If it is normal, repair the sensor.", fallback)
 }
 
 // badTagOfCommand returns a tag without a good value that only the automatic form of a command needs, or "".
@@ -198,34 +206,10 @@ func (a advisor) interlockFallback(interlock *v1alpha1.Interlock) *v1alpha1.Advi
 func (a advisor) clearInterlock() *v1alpha1.UnitAdvice {
 	for _, interlock := range a.blockingInterlocks() {
 		if len(interlock.Allows) == 0 {
-			return adviseRepair(interlock.Name, instructionOf(interlock), a.interlockFallback(interlock))
+			return adviseRepair(interlock.Name, a.instructionOf(interlock), a.interlockFallback(interlock))
 		}
 	}
 	return nil
-}
-
-// returnToService applies if the sequence of the command writes to a device that is out of service.
-func (a advisor) returnToService() *v1alpha1.UnitAdvice {
-	blocker := findBlocker(a.blocked, v1alpha1.ReasonModuleOutOfService)
-	if blocker == nil {
-		return nil
-	}
-	return a.adviseOnReturn(blocker.Object)
-}
-
-// adviseOnReturn returns how a device gets back into service.
-func (a advisor) adviseOnReturn(device string) *v1alpha1.UnitAdvice {
-	fallback := a.manualFallback()
-	if a.manual() != nil {
-		fallback = onlyIf("that is not possible", commandStep(v1alpha1.CommandStop, noRemark))
-	}
-	if problem, _ := a.moduleNamed(device).problem(); problem != "" {
-		return adviseRepair(device, "Repair "+device+", which is out of service.", fallback)
-	}
-	advice := adviceOf(checkStep(device, "Make sure that the work at "+device+" has ended."),
-		v1alpha1.AdviceStep{Action: v1alpha1.AdviceReturnToService, Object: device, Message: "Then put it back into service."})
-	advice.Fallback = fallback
-	return advice
 }
 
 // writeSetpoint applies if a device may not have the right value of a Setpoint. The advice names the last written value, if the status has

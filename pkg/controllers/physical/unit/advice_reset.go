@@ -73,7 +73,7 @@ func (a advisor) clearTripByReset() *v1alpha1.UnitAdvice {
 		return nil // RESET comes next anyway
 	}
 	if interlock := a.interlockToReset(a.outlook().TrueInterlocks); interlock != nil {
-		advice := a.newRun(a.resetStep(), checkStep(interlock.Name, instructionOf(interlock)))
+		advice := a.newRun(a.resetStep(), checkStep(interlock.Name, a.instructionOf(interlock)))
 		advice.Fallback = bypassStep(interlock.Name)
 		return advice
 	}

@@ -19,9 +19,12 @@ import (
 func (a advisor) endManualRun() *v1alpha1.UnitAdvice {
 	finish := checkStep(wholeUnit, "Finish the manual work.")
 	blockers := a.predictedBlockers(v1alpha1.CommandRestart, automaticForm)
-	// Manual work does not remove these two blockers, and does not repair a tag with bad quality.
-	lasting := findBlocker(blockers, v1alpha1.ReasonNoRunToContinue, v1alpha1.ReasonModuleOutOfService)
-	if lasting != nil || a.badTagOfCommand(v1alpha1.CommandRestart) != "" {
+	// Manual work does not remove these blockers, and does not repair a tag with bad quality.
+	lasts := func(blocker v1alpha1.UnitBlocker) bool {
+		brokenDevice := blocker.Reason == v1alpha1.ReasonModuleOutOfService && !a.works(blocker.Object)
+		return brokenDevice || blocker.Reason == v1alpha1.ReasonNoRunToContinue
+	}
+	if slices.ContainsFunc(blockers, lasts) || a.badTagOfCommand(v1alpha1.CommandRestart) != "" {
 		return a.newRun(a.resetStep(), finish)
 	}
 	return adviceOf(finish, commandStep(v1alpha1.CommandHold, noRemark), commandStep(v1alpha1.CommandRestart, " to continue the run"))
@@ -81,7 +84,7 @@ func (a advisor) checkOfCause() v1alpha1.AdviceStep {
 	case cause.Cause == v1alpha1.HoldCauseOutput:
 		return checkStep(cause.Object, "Find out what has changed "+cause.Object+".")
 	case cause.Cause == v1alpha1.HoldCauseInterlock && a.inEffect(cause.Object):
-		return checkStep(cause.Object, instructionOf(a.interlock(cause.Object)))
+		return checkStep(cause.Object, a.instructionOf(a.interlock(cause.Object)))
 	case count != nil && a.status.Run.Manual != nil && count.Timed:
 		return checkStep(count.Tag, "Check the batch: the time of the manual run counts too.")
 	case count != nil && a.status.Run.Manual != nil:
@@ -93,7 +96,11 @@ func (a advisor) checkOfCause() v1alpha1.AdviceStep {
 	}
 }
 
-func instructionOf(interlock *v1alpha1.Interlock) string {
+// instructionOf returns what to do about a trip. The interlock's own instruction is for its condition, and is wrong for a missing value.
+func (a advisor) instructionOf(interlock *v1alpha1.Interlock) string {
+	if tag := a.badTagOfInterlock(interlock); tag != "" {
+		return a.sensorInstruction(tag)
+	}
 	return cmp.Or(interlock.Instruction, "Find and correct what tripped the "+interlock.Name+" interlock.")
 }
 
@@ -105,7 +112,7 @@ func (a advisor) proceed() *v1alpha1.UnitAdvice {
 		// interlock's alarm quotes this advice.
 		if trips := a.interlockBlockers(a.tripped()); len(trips) > 0 {
 			name := trips[0].Object
-			return a.newRun(a.resetStep(), checkStep(name, instructionOf(a.interlock(name))))
+			return a.newRun(a.resetStep(), checkStep(name, a.instructionOf(a.interlock(name))))
 		}
 		return a.newRun(a.resetStep())
 	case v1alpha1.CommandRestart:

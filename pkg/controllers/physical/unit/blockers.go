@@ -55,7 +55,7 @@ func (b *statusBuilder) blockers(c *v1alpha1.UnitCommandRecord, fromReadings []v
 		all = append(all, b.safeStateBlockers()...)
 	}
 	if setsInMotion(b.unit, c) {
-		devices := append(b.serviceBlockers(c), b.moduleBlockers()...)
+		devices := append(b.serviceBlockers(c), b.moduleBlockersOf(c)...)
 		// b.outages has the blockers for operations of machines.
 		all = slices.Concat(all, b.unitBlockers(), b.outages, devices, b.runtimeBlockers(), b.configBlockers(), fromReadings)
 	}

@@ -27,7 +27,7 @@ func randomScene(t *testing.T, seed uint64) (*scene, []string) {
 	possible := []string{
 		"has an interlock", "has sequences", "has sequences", "has safeWhen", "interlock trips", "tag invalid", "Unit deleted",
 		"another tag writes the same output", "runtime unresponsive", "runtime refuses its configuration", "equipment safe",
-		"equipment not safe", "runtime done", "runtime held the Unit because of pump",
+		"equipment not safe", "runtime done", "runtime held the Unit because of pump", "start runs the pump", "reset drains the tank",
 	}
 	for _, format := range []string{
 		"%s Fault", "%s Offline", "%s Unknown", "%s deleted", "%s changed", "%s halted", "%s replaced", "%s too slow",

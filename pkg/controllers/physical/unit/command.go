@@ -212,7 +212,7 @@ func (b *statusBuilder) refuseForBlockers(c *v1alpha1.UnitCommandRecord, refusin
 		})
 	}
 	c.Blockers, c.BlockerCount = storableBlockers(refusing)
-	b.refuseCommand(c, "%s", describeBlockers(refusing))
+	b.refuseCommand(c, "%s%s", describeBlockers(refusing), b.describeUselessOverride(c))
 }
 
 // execute changes the state for START, RESTART or RESET, and records the blockers that the command has ignored.

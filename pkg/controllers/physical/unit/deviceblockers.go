@@ -1,6 +1,9 @@
 package unit
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
@@ -17,6 +20,63 @@ func (b *statusBuilder) moduleBlockers() []v1alpha1.UnitBlocker {
 		}
 	}
 	return all
+}
+
+// moduleBlockersOf returns moduleBlockers for a command. No override ignores a device at which the command's sequence would fail, because
+// the Unit would only be held again.
+func (b *statusBuilder) moduleBlockersOf(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBlocker {
+	all := b.moduleBlockers()
+	for i := range all {
+		all[i].Overridable = all[i].Overridable && b.unusableTag(c, all[i].Object) == ""
+	}
+	return all
+}
+
+// unusableTag returns the first tag of a device that the sequence of a command needs, but cannot write or read now, or "".
+func (b *statusBuilder) unusableTag(c *v1alpha1.UnitCommandRecord, device string) string {
+	sequences := sequencesOf(c)
+	if len(sequences) == 0 {
+		return ""
+	}
+	responds := b.moduleNamed(device).connection.responds
+	// Leave out the complete sequence, because the device may have returned by the end of the run.
+	for _, step := range b.unit.Spec.Sequences.Declared(sequences[0]) {
+		for _, tag := range tagsOfStep(step) {
+			lacksValue := step.Until != nil && slices.Contains(b.outlook().BadQualityTags, tag)
+			if b.tagOf(tag).IOModuleRef.Name == device && (!responds || lacksValue) {
+				return tag
+			}
+		}
+	}
+	return ""
+}
+
+// tagsOfStep returns the tags that a step writes or waits for.
+func tagsOfStep(step v1alpha1.Step) []string {
+	var tags []string
+	if step.Write != nil {
+		tags = append(tags, step.Write.Tag)
+	}
+	if step.Until != nil {
+		for _, comparison := range step.Until.Comparisons() {
+			tags = append(tags, comparison.Tag, comparison.LimitTag())
+		}
+	}
+	return slices.DeleteFunc(tags, func(tag string) bool { return tag == "" })
+}
+
+// describeUselessOverride returns the end of the refusal for an override that cannot ignore a device, or "".
+func (b *statusBuilder) describeUselessOverride(c *v1alpha1.UnitCommandRecord) string {
+	if !c.Override || !setsInMotion(b.unit, c) {
+		return ""
+	}
+	for _, blocker := range b.moduleBlockers() {
+		if tag := b.unusableTag(c, blocker.Object); tag != "" && blocker.Overridable {
+			return fmt.Sprintf("; an override does not help, because the %s sequence needs %s. A manual %s skips that sequence",
+				sequencesOf(c)[0], tag, c.Command)
+		}
+	}
+	return ""
 }
 
 // problem returns why a Unit may not start with the device. The reason is empty if it may.

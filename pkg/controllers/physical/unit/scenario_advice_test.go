@@ -51,6 +51,10 @@ func adviceEvents() []phrase[eventFunc] {
 				{Write: &v1alpha1.WriteStep{Tag: "tank/drain", Value: "false"}},
 			}}
 		}},
+		{"start runs the pump", func(s *scene, _ []string) {
+			run := []v1alpha1.Step{{Write: &v1alpha1.WriteStep{Tag: "pump/run", Value: "true"}}}
+			s.unit.Spec.Sequences = &v1alpha1.Sequences{Start: run, Restart: run}
+		}},
 		{"readings: TEXT", func(s *scene, args []string) {
 			name, finding, _ := strings.Cut(args[0], " ")
 			names := []string{name}

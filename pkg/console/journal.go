@@ -22,7 +22,7 @@ const (
 	// recentRecords is the number of records on the page of a Unit, and maxStates the highest number of states in its timeline.
 	recentRecords = 20
 	maxStates     = 500
-	// maxRuns limits the runs on the page of a batch, because each one needs four watches.
+	// maxRuns limits the runs on the page of a batch, because each one needs five watches.
 	maxRuns = 20
 )
 
@@ -80,7 +80,7 @@ func (t tails) journalRecords(filter view.Filter) (listed view.Records, reports 
 		filter.Run = run.RunID
 		listed = t.merge(listed, filter)
 		report := view.Records{Read: true}
-		for _, recordType := range []physical.RecordType{physical.RecordRun, physical.RecordHold, physical.RecordAlarm} {
+		for _, recordType := range frontend.RunReportTypes() {
 			report = t.merge(report, view.Filter{Run: run.RunID, Type: recordType})
 		}
 		reports = append(reports, report)

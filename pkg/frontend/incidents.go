@@ -9,16 +9,16 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// maxIncidents is the number of different holds, and of different alarms, that the head of a report lists.
+// maxIncidents is the number of different holds, commands or alarms that the head of a report lists.
 const maxIncidents = 10
 
-// incident is a hold or an alarm of a run, with its repetitions.
+// incident is a hold, a command or an alarm of a run, with its repetitions.
 type incident struct {
 	first *physical.JournalRecord
 	count int
 }
 
-// summarizeIncidents returns a line for each hold or alarm, in the order of the records. If there are too many, it keeps the most urgent.
+// summarizeIncidents returns a line for each incident, in the order of the records. If there are too many, it keeps the most urgent.
 func summarizeIncidents(records []physical.JournalRecord, zone *time.Location) []string {
 	all := groupIncidents(records)
 	byUrgency := slices.SortedStableFunc(slices.Values(all), func(a, b *incident) int { return cmp.Compare(a.rank(), b.rank()) })
@@ -65,7 +65,7 @@ func (i *incident) rank() int {
 	switch {
 	case i.first.Type == physical.RecordAlarm:
 		return i.first.Priority.Rank()
-	case i.first.Action == physical.ReasonStopFailed:
+	case i.first.Action == physical.ReasonStopFailed, i.first.Override:
 		return 1
 	case i.first.Actor == "":
 		return 2
@@ -81,6 +81,18 @@ func describeIncident(record *physical.JournalRecord) string {
 	if record.Type == physical.RecordAlarm {
 		return join(" ", cmp.Or(record.Message, alarmSource(record)), parentheses(string(record.Priority)))
 	}
+	if record.Type == physical.RecordCommand {
+		return describeCommand(record)
+	}
 	event, message := describeHold(record)
 	return join(dash, event, message)
+}
+
+// describeCommand returns a text such as "RESTART (size = 80) with override by ada: the drive is locked".
+func describeCommand(record *physical.JournalRecord) string {
+	command := describeServerEvent(record)
+	if record.Override {
+		command += " with override"
+	}
+	return join(": ", join(" by ", command, record.Actor), record.Reason)
 }

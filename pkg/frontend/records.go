@@ -76,6 +76,8 @@ func describeEvent(record *physical.JournalRecord) (event, result, message strin
 		return join(" ", "Step of the", record.Action, "sequence", outcome), "", record.Message
 	case record.Action == physical.ActionSafeValues && outcome != "":
 		return "Safe values refused by " + record.Subject, RecordChanges(record), record.Message
+	case record.Type == physical.RecordStop && record.Action == physical.ActionEnded:
+		return record.Subject + " has taken its pending stop", "", ""
 	case record.Type == physical.RecordStop && record.Action != physical.ActionCommand:
 		return "Safe values written", RecordChanges(record), ""
 	case record.Type == physical.RecordStop:

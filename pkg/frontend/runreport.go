@@ -21,13 +21,15 @@ func SortRecords(records []physical.JournalRecord) {
 	slices.SortStableFunc(records, func(a, b physical.JournalRecord) int { return a.OccurredAt.Compare(b.OccurredAt.Time) })
 }
 
-// RunReport summarizes one run of a Unit from its records in the journal: its times, holds, alarms, result, parameters and rules. It also
-// lists the gaps, which are the times for which the journal may lack records.
+// RunReport summarizes one run of a Unit from its records in the journal: its times, holds, commands, alarms, result, parameters and rules.
+// It also lists the gaps, which are the times for which the journal may lack records.
 type RunReport struct {
 	// last has the newest record of the type Run for each action, such as Began, Parameters, Result and Ended.
 	last          map[string]physical.JournalRecord
 	rules, gaps   []physical.JournalRecord
 	holds, alarms []physical.JournalRecord
+	// commands has the executed commands that the beginning and the holds of the run do not show.
+	commands []physical.JournalRecord
 	// first is the earliest record of any type.
 	first  *physical.JournalRecord
 	manual bool
@@ -39,8 +41,13 @@ type RunFact struct {
 	Lines []string
 }
 
+// RunReportTypes returns the types of the records from which a RunReport is made.
+func RunReportTypes() []physical.RecordType {
+	return []physical.RecordType{physical.RecordRun, physical.RecordHold, physical.RecordAlarm, physical.RecordCommand}
+}
+
 // NewRunReport returns the report for the records of a run, or nil if they are all gaps. The records must be sorted by time, and must
-// include all those of the types Run, Hold and Alarm.
+// include all those of RunReportTypes.
 func NewRunReport(records []physical.JournalRecord) *RunReport {
 	r := &RunReport{last: map[string]physical.JournalRecord{}}
 	for _, record := range records {
@@ -52,6 +59,8 @@ func NewRunReport(records []physical.JournalRecord) *RunReport {
 			r.holds = append(r.holds, record)
 		case AlarmRaised(&record), record.Type == physical.RecordAlarm && record.Action == physical.ActionActive:
 			r.alarms = append(r.alarms, record)
+		case isLaterCommand(&record):
+			r.commands = append(r.commands, record)
 		case record.Type != physical.RecordRun:
 			// Other records matter only for r.first.
 		case record.Action == physical.ActionRules:
@@ -70,6 +79,12 @@ func NewRunReport(records []physical.JournalRecord) *RunReport {
 		return nil
 	}
 	return r
+}
+
+// isLaterCommand reports whether a record is an executed command other than START and HOLD.
+func isLaterCommand(record *physical.JournalRecord) bool {
+	executed := record.Type == physical.RecordCommand && record.Outcome == string(physical.CommandDone)
+	return executed && record.Action != string(physical.CommandStart) && record.Action != string(physical.CommandHold)
 }
 
 // Excludes reports whether a record is a gap that does not concern this run. Callers must filter with it, because the journal returns all
@@ -119,6 +134,7 @@ func (r *RunReport) Facts(zone *time.Location) []RunFact {
 		add("Ended", join(" ", at(ended), parentheses(ended.Subject)))
 	}
 	add("Holds", summarizeIncidents(r.holds, zone)...)
+	add("Commands", summarizeIncidents(r.commands, zone)...)
 	add("Alarms", summarizeIncidents(r.alarms, zone)...)
 	if result, found := r.last[physical.ActionResult]; found {
 		add("Result", join(": ", result.Outcome+" at "+at(result), result.Message))

@@ -139,6 +139,11 @@ func TestPendingStopPrecedesWatchdogInEachState(t *testing.T) {
 						assert.Contains(t, first, "pump=false")
 						assert.NotRegexp(t, "command|pump", later)
 						assert.Nil(t, s.ReportedState().LocalDecision)
+						events, _ := s.TakeEvents()
+						// In Stopped, a device that is back in service takes the Unit's own stop instead.
+						if state != isa88.Stopped || duration == time.Hour {
+							assert.Equal(t, 1, strings.Count(strings.Join(events, ","), "Stop/Ended plc"), events)
+						}
 					})
 				})
 			}

@@ -140,6 +140,17 @@ func TestRefusedCommandIsReportedAtOnce(t *testing.T) {
 }
 
 // Req: E-05
+func TestUnreachableDeviceIsNotBlamedForRefusal(t *testing.T) {
+	Bubble(t, func(t *testing.T, s *Site) {
+		plc := commandMachine(s, stopsWith(WriteStep("command", "4")))
+		plc.Cut()
+		s.Next(isa88.Holding)
+		After(15 * time.Second)
+		assert.Contains(t, s.ReportedState().Equipment.Message, "plc does not respond, so its stop command may not have arrived")
+	})
+}
+
+// Req: E-05
 func TestMovingEquipmentIsStoppedAgainAtOnce(t *testing.T) {
 	Bubble(t, func(t *testing.T, s *Site) {
 		plc := commandMachine(s, stopsWith(WriteStep("command", "4")))

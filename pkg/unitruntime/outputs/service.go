@@ -147,6 +147,9 @@ func (w *writer) followPendingStop(check safeWhenCheck, now time.Time) (stillPen
 		return false
 	}
 	taken := w.evaluatePendingStop(check, now)
+	if taken {
+		w.options.Events.Add(runtimeapi.Event{Type: v1alpha1.RecordStop, Action: v1alpha1.ActionEnded, Subject: w.module})
+	}
 	return !taken
 }
 

@@ -78,13 +78,21 @@ func (a *stopAttempt) evaluateDeliveries(p *plan, safeWhenMet bool, feedback []c
 		mayStillRun := d.Needed && !proven
 		switch {
 		case !safeWhenMet, mayStillRun:
-			failures = append(failures, fmt.Sprintf("%s does not take its stop command (%s)", module, d.Failure))
+			failures = append(failures, describeUndelivered(module, d))
 		case d.Refused() && p.writers[module].service.debt != debt.Command:
 			// Accept the refusal, because the equipment is safe. Some PLCs refuse to stop equipment that has already stopped.
 			d.Needed = false
 		}
 	}
 	return failures
+}
+
+// describeUndelivered distinguishes a device that replies to its stop command with an error from one that does not reply.
+func describeUndelivered(module string, d *delivery.Tracker) string {
+	if d.Refused() || d.Failure.Refusal {
+		return fmt.Sprintf("%s does not take its stop command (%s)", module, d.Failure)
+	}
+	return fmt.Sprintf("%s does not respond, so its stop command may not have arrived (%s)", module, d.Failure)
 }
 
 // recordRecovery records that a device has reconnected, or that its program runs again after a halt. The device may be nil.

@@ -46,7 +46,7 @@ func eventActions() map[v1alpha1.RecordType][]string {
 		v1alpha1.RecordInterlock: {v1alpha1.ActionTripped, v1alpha1.ActionCleared, v1alpha1.ActionDisarmed},
 		v1alpha1.RecordAlarm:     {v1alpha1.ActionBegan, v1alpha1.ActionEnded},
 		v1alpha1.RecordStep:      {"start", "restart", "hold", "stop", "abort", "complete", "reset"},
-		v1alpha1.RecordStop:      {v1alpha1.ActionSafeValues, v1alpha1.ActionCommand},
+		v1alpha1.RecordStop:      {v1alpha1.ActionSafeValues, v1alpha1.ActionCommand, v1alpha1.ActionEnded},
 		v1alpha1.RecordRun:       {v1alpha1.ActionResult},
 		v1alpha1.RecordHold:      {v1alpha1.ReasonStopFailed},
 		v1alpha1.RecordDevice:    {string(v1alpha1.ModuleFault), string(v1alpha1.ModuleOnline)},

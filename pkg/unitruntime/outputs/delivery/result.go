@@ -50,6 +50,10 @@ func (p Problem) String() string {
 	if p.Refusal {
 		return "the device refuses it: " + p.Message
 	}
+	if p.Reason == string(driver.ReasonRefused) {
+		// The bare reason would read like a refusal of the write.
+		return "the connection is refused"
+	}
 	return p.Reason
 }
 

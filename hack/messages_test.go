@@ -23,7 +23,7 @@ var allowedReaders = map[string]string{
 	"pkg/talos/render/bundle.go errorLines":                    thirdPartyText + "Talos's machinery",
 	"pkg/talos/render/patch.go loadPatch":                      thirdPartyText + "Talos's machinery",
 	"pkg/controllers/internal/hostpods/sizes.go LacksCapacity": thirdPartyText + "the scheduler",
-	"pkg/validation/refusal/refusal.go Describe":               thirdPartyText + "Kubernetes's library",
+	"pkg/validation/refusal/refusal.go":                        thirdPartyText + "Kubernetes's library",
 	"pkg/driver/opcua/trust.go unreadable":                     thirdPartyText + "package x509",
 
 	"pkg/talos/internal/apid/scrub.go Scrub": anyWording + "removes secrets",
@@ -31,6 +31,7 @@ var allowedReaders = map[string]string{
 	"pkg/frontend/errors.go FirstLine":       anyWording + "shortens it",
 	"pkg/util/prose/prose.go WithFullStop":   anyWording + "adds a full stop",
 
+	"pkg/console/snapshot/refusals.go inPageWords":           anyWording + "replaces the names of fields",
 	"pkg/controllers/physical/unit/advice_stop.go findCause": anyWording + "keeps the first sentence",
 	"pkg/talos/render/hidevalues.go withoutValues":           anyWording + "removes secrets",
 	"pkg/talos/render/hidevalues.go HideValues":              anyWording + "removes secrets",

@@ -88,6 +88,8 @@ type Action struct {
 	Reject  *struct {
 		Machine string `json:"machine"`
 		Reason  string `json:"reason,omitempty"`
+		// Withdraw ends the rejection.
+		Withdraw bool `json:"withdraw,omitempty"`
 	} `json:"reject,omitempty"`
 	Reboot *struct {
 		Machine string `json:"machine"`
@@ -250,6 +252,8 @@ func (a *Action) run(ctx context.Context, timers frontend.Timers, t frontend.Tar
 		return nil, shelve(ctx, t, a.Shelve.Alarm, strings.TrimSpace(a.Shelve.Reason), time.Duration(a.Shelve.Minutes)*time.Minute)
 	case a.Approve != nil:
 		return approve(ctx, t, *a.Approve)
+	case a.Reject != nil && a.Reject.Withdraw:
+		return nil, withdrawRejection(ctx, t, a.Reject.Machine)
 	case a.Reject != nil:
 		return nil, reject(ctx, t, a.Reject.Machine, strings.TrimSpace(a.Reject.Reason))
 	case a.Reboot != nil:

@@ -37,22 +37,8 @@ func approve(ctx context.Context, t frontend.Target, approval Approval) (*talos.
 	if err != nil {
 		return nil, err
 	}
-	fingerprint, err := verifiedFingerprint(machine, approval)
+	values, err := valuesOf(machine, approval)
 	if err != nil {
-		return nil, err
-	}
-	values := frontend.ApprovalValues{
-		Role: approval.Role, Hostname: strings.TrimSpace(approval.Hostname), Fingerprint: fingerprint, AcceptShared: approval.AcceptShared,
-	}
-	if approval.KeepUnverified {
-		values.Fingerprint = ""
-		values.AcceptUnverified = true
-	}
-	// Keep a selector that names the chosen disk. A path in its place would make the server refuse the machine's manifest.
-	if approval.Disk != "" && approval.Disk != view.DeclaredDisk(machine) {
-		values.Install = &talos.MachineInstall{Disk: approval.Disk}
-	}
-	if err := values.Check(); err != nil {
 		return nil, err
 	}
 	approver := frontend.Approver{Target: t}
@@ -67,6 +53,42 @@ func approve(ctx context.Context, t frontend.Target, approval Approval) (*talos.
 			"Review it again", "")
 	}
 	return reviewed.Review, approver.Write(ctx, reviewed)
+}
+
+// valuesOf returns the values that the user has chosen in the form.
+func valuesOf(machine *talos.TalosMachine, approval Approval) (frontend.ApprovalValues, error) {
+	if view.IsInstalled(machine) {
+		// Keep its settings. The machine proves its identity with the cluster's keys, and no longer shows a fingerprint.
+		return frontend.ApprovalValues{
+			Role: machine.Spec.Role, AcceptUnverified: machine.Spec.Trust.HasMode(talos.TrustUnverified),
+			AcceptShared: approval.AcceptShared || machine.Spec.AcceptSharedHardware && frontend.SharedWith(machine) == "",
+		}, nil
+	}
+	fingerprint, err := verifiedFingerprint(machine, approval)
+	if err != nil {
+		return frontend.ApprovalValues{}, err
+	}
+	values := frontend.ApprovalValues{
+		Role: approval.Role, Hostname: strings.TrimSpace(approval.Hostname), Fingerprint: fingerprint, AcceptShared: approval.AcceptShared,
+	}
+	if approval.KeepUnverified {
+		values.Fingerprint = ""
+		values.AcceptUnverified = true
+	}
+	// Keep a selector that names the chosen disk. A path in its place would make the server refuse the machine's manifest.
+	if approval.Disk != "" && approval.Disk != view.DeclaredDisk(machine) {
+		values.Install = &talos.MachineInstall{Disk: approval.Disk}
+	}
+	return values, values.Check()
+}
+
+// withdrawRejection lets a rejected machine wait for approval again.
+func withdrawRejection(ctx context.Context, t frontend.Target, name string) error {
+	machine, err := frontend.GetMachine(ctx, t, name)
+	if err != nil || machine.Spec.Rejected == nil {
+		return err
+	}
+	return frontend.WithdrawRejection(ctx, t, machine)
 }
 
 // verifiedFingerprint returns the whole fingerprint that the user has begun to type. A worker needs none, and the result is then empty.

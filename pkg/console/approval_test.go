@@ -2,6 +2,7 @@ package console
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -131,4 +132,39 @@ func TestApprovalKeepsWhatIsDeclared(t *testing.T) {
 			assert.Equal(t, want, approved("/dev/sda"), name)
 		}
 	}
+}
+
+// Req: U-03
+func TestPageApprovesWithdrawnMachineAsItIs(t *testing.T) {
+	for name, trust := range map[string]*talos.MachineTrust{
+		"fingerprint": talos.NewFingerprintTrust(plugintest.OtherFingerprint), "unverified": {Mode: talos.TrustUnverified},
+	} {
+		stored := plugintest.PendingMachine()
+		stored.Spec.Role = talos.RoleControlPlane
+		stored.Spec.Install = &talos.MachineInstall{Disk: "/dev/sda"}
+		stored.Spec.Trust = trust
+		stored.Status.Configuration = &talos.MachineConfiguration{AppliedAt: plugintest.Ago(time.Hour)}
+		s := plugintest.NewSession(nil, stored, plugintest.PlantCluster())
+		target := frontend.Target{Client: s.Client, Namespace: "site-a"}
+		review, err := approve(t.Context(), target, Approval{Machine: stored.Name})
+		require.NoError(t, err, name)
+		_, err = approve(t.Context(), target, Approval{Machine: stored.Name, Review: review.Hash})
+		require.NoError(t, err, name)
+
+		approved, err := frontend.GetMachine(t.Context(), target, stored.Name)
+		require.NoError(t, err)
+		stored.Spec.Approved = new(true)
+		assert.Equal(t, stored.Spec, approved.Spec, name)
+	}
+}
+
+// Req: U-03
+func TestPageWithdrawsRejection(t *testing.T) {
+	stored := plugintest.PendingMachine()
+	stored.Spec.Rejected = &talos.MachineRejection{Reason: "scrap"}
+	target := frontend.Target{Client: plugintest.NewSession(nil, stored).Client, Namespace: "site-a"}
+	require.NoError(t, withdrawRejection(t.Context(), target, stored.Name))
+	machine, err := frontend.GetMachine(t.Context(), target, stored.Name)
+	require.NoError(t, err)
+	assert.Nil(t, machine.Spec.Rejected)
 }

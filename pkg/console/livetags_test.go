@@ -98,7 +98,7 @@ func TestRefusedTagsAreExplained(t *testing.T) {
 		synctest.Wait()
 		_, live, problem := refused.tags()
 		assert.False(t, live)
-		assert.Contains(t, problem, "no role")
+		assert.Contains(t, problem, "No role")
 	})
 }
 
@@ -112,7 +112,7 @@ func TestPlantExplainsTilesWithoutValues(t *testing.T) {
 		"a whole site":   {200, apierrors.NewServiceUnavailable("the runtime starts"), "^$"},
 		"too many tiles": {maxStreams + 1, apierrors.NewServiceUnavailable("the runtime starts"), "at most"},
 		"a full server":  {1, apierrors.NewTooManyRequests("no room", 5), "No room"},
-		"no permission":  {1, apierrors.NewForbidden(physical.Resource("units"), "0", errors.New("no role")), "no role"},
+		"no permission":  {1, apierrors.NewForbidden(physical.Resource("units"), "0", errors.New("no role")), "No role"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			target := frontend.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {

@@ -170,6 +170,14 @@ func Reject(ctx context.Context, t Target, shown *talos.TalosMachine, reason str
 	})
 }
 
+// WithdrawRejection ends the rejection of a machine, unless it has changed since it was shown.
+func WithdrawRejection(ctx context.Context, t Target, shown *talos.TalosMachine) error {
+	wanted := shown.DeepCopy()
+	wanted.Spec.Rejected = nil
+	_, err := UpdateApproval(ctx, t, "withdraw the rejection", wanted, metav1.UpdateOptions{})
+	return err
+}
+
 // UpdateApproval writes the approval of a machine, against the resourceVersion that it carries.
 func UpdateApproval(
 	ctx context.Context, t Target, operation string, machine *talos.TalosMachine, options metav1.UpdateOptions,

@@ -14,7 +14,9 @@ import (
 // Error is an error with advice for the user.
 type Error struct {
 	Problem, Advice string
-	Cause           error
+	// OnPage replaces both in the console, if they name flags or commands of the plugin. It is optional.
+	OnPage string
+	Cause  error
 	// Unfinished is true if the request was sent, but its result is unknown or incomplete.
 	Unfinished bool
 }

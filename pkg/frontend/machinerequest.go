@@ -67,9 +67,11 @@ func (r MachineRequest) Explain(err error) error {
 	case apierrors.HasStatusCause(err, talos.CauseClusterChanged):
 		failed.Problem = refusal
 		failed.Advice = "Nothing was written. Run the command again in a few seconds and check the TalosCluster."
+		failed.OnPage = "The cluster has just been changed, so nothing was written. Review the machine again in a few seconds."
 	case apierrors.IsConflict(err) && r.Permission == approvePermission():
 		failed.Problem = "the machine or its cluster changed after it was shown; nothing was written"
 		failed.Advice = "Run the command again to see the machine as it is now."
+		failed.OnPage = "The machine or its cluster has changed, so nothing was written. Check it, and try again."
 	case apierrors.IsForbidden(err):
 		failed.Problem = refusal
 		failed.Advice = r.explainPermission()

@@ -33,7 +33,11 @@ func RequestReboot(
 // RequireQuorum returns an error if the dry run of a reboot shows that etcd would lose its quorum.
 func RequireQuorum(preview *talos.RebootRequestStatus) error {
 	if preview.BlockedBy(talos.ReasonQuorumLoss) {
-		return NewError("etcd would lose its quorum", QuorumAdvice)
+		return &Error{
+			Problem: "etcd would lose its quorum", Advice: QuorumAdvice,
+			OnPage: "etcd would lose its quorum, and the Kubernetes API would be down until the machine is back. " +
+				"If you accept that, reboot it with the plugin and --accept-quorum-loss.",
+		}
 	}
 	return nil
 }

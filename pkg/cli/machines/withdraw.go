@@ -64,9 +64,7 @@ func withdraw(ctx context.Context, env connection.Environment, t frontend.Target
 }
 
 func withdrawRejection(ctx context.Context, env connection.Environment, t frontend.Target, shown *v1alpha1.TalosMachine) error {
-	wanted := shown.DeepCopy()
-	wanted.Spec.Rejected = nil
-	if _, err := frontend.UpdateApproval(ctx, t, "withdraw the rejection", wanted, metav1.UpdateOptions{}); err != nil {
+	if err := frontend.WithdrawRejection(ctx, t, shown); err != nil {
 		return err
 	}
 	fmt.Fprintf(env.Out, "%s is no longer rejected and waits for approval\n", machinename.Of(shown))

@@ -21,10 +21,12 @@ func ExplainError(err error) string {
 		return outage
 	case apierrors.IsUnauthorized(err) && !unfinished:
 		return "The cluster no longer accepts your credentials."
-	case apierrors.IsConflict(err), apierrors.IsInvalid(err):
-		return prose.Sentence(frontend.Refusal(err, nil))
-	default:
+	case unfinished && apierrors.IsForbidden(err):
+		return "The result is unknown. Check the state. " + explainRefusal(err)
+	case unfinished:
 		return prose.Sentence(frontend.FirstLine(err))
+	default:
+		return explainRefusal(err)
 	}
 }
 

@@ -93,6 +93,11 @@ func (s *Site) setProblems(problems map[string]error, lostAt map[string]time.Tim
 	}
 }
 
+// Knows reports whether the objects of a kind are complete and current. Only then does a missing object not exist.
+func (s *Site) Knows(resource string) bool {
+	return s.Synced && s.LostReason == "" && !slices.Contains(s.Denied, resource)
+}
+
 // WithPermissions returns a snapshot with the same objects and these permissions.
 func (s Site) WithPermissions(p access.Permissions) *Site {
 	s.Permissions = p

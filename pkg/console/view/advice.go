@@ -1,6 +1,8 @@
 package view
 
 import (
+	"time"
+
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/console/access"
 	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
@@ -23,7 +25,7 @@ type AdvisedStep struct {
 }
 
 // adviceOf returns nil for a Unit that only waits for START.
-func adviceOf(s *snapshot.Site, unit *physical.Unit) *Advice {
+func adviceOf(s *snapshot.Site, unit *physical.Unit, now time.Time) *Advice {
 	advice := unit.Status.Advice
 	if advice == nil {
 		return nil
@@ -36,20 +38,20 @@ func adviceOf(s *snapshot.Site, unit *physical.Unit) *Advice {
 	possible := true
 	for _, step := range advice.Steps {
 		if possible {
-			shown.Steps = append(shown.Steps, possibleStep(s, unit, step))
+			shown.Steps = append(shown.Steps, possibleStep(s, unit, step, now))
 		} else {
 			shown.Steps = append(shown.Steps, AdvisedStep{Text: step.Message})
 		}
 		possible = possible && step.Action == physical.AdviceCheck
 	}
 	if advice.Fallback != nil {
-		shown.Fallback = new(possibleStep(s, unit, *advice.Fallback))
+		shown.Fallback = new(possibleStep(s, unit, *advice.Fallback, now))
 	}
 	return shown
 }
 
 // possibleStep returns a step that the user can take now, with the button or link for it.
-func possibleStep(s *snapshot.Site, unit *physical.Unit, step physical.AdviceStep) AdvisedStep {
+func possibleStep(s *snapshot.Site, unit *physical.Unit, step physical.AdviceStep, now time.Time) AdvisedStep {
 	shown := AdvisedStep{Text: step.Message}
 	switch step.Action {
 	case physical.AdviceCommand:
@@ -61,6 +63,12 @@ func possibleStep(s *snapshot.Site, unit *physical.Unit, step physical.AdviceSte
 		shown.Bypass = step.Object
 	case physical.AdviceOutOfService, physical.AdviceReturnToService:
 		shown.Device = step.Object
+	case physical.AdviceCheck:
+		// Link the reminder of a device that is still out of service, unless the next step has that link.
+		module := s.Modules[step.Object]
+		if module != nil && module.OutOfServiceAt(now) != nil && unit.Status.Advice.Next().Action != physical.AdviceReturnToService {
+			shown.Device = step.Object
+		}
 	default:
 	}
 	return shown

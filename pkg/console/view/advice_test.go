@@ -51,3 +51,18 @@ func TestFormWarnsOfCommandThatIsNotAdvised(t *testing.T) {
 		}
 	}
 }
+
+// Req: E-13
+func TestAdvisedClearWithOverrideIsOffered(t *testing.T) {
+	for advised, fallback := range map[bool]*physical.AdviceStep{
+		true:  {Action: physical.AdviceCommand, Command: physical.CommandClear, Override: true},
+		false: {Action: physical.AdviceBypass, Object: "plc/state"},
+	} {
+		page := pageOf([]access.Permission{access.Command, access.Start}, heldByOperator, func(u *physical.Unit) {
+			u.Status.Stop = &physical.UnitStop{Clear: physical.ClearNeedsOverride, Message: "plc/state is 6"}
+			u.Status.Advice = &physical.UnitAdvice{Fallback: fallback}
+		})
+		needsOverride := func(c AllowedCommand) bool { return c.Name == "CLEAR" && c.Blocked && c.Overridable }
+		assert.Equal(t, advised, slices.ContainsFunc(page.Commands, needsOverride))
+	}
+}

@@ -21,6 +21,19 @@ import (
 type DevicesHead struct {
 	Scans []ScanRow `json:"scans"`
 	Units []string  `json:"units,omitempty"`
+	// Empty is the sentence for a page without devices.
+	Empty string `json:"empty"`
+	// Unused is the text for a device without Units.
+	Unused string `json:"unused"`
+}
+
+func devicesHeadOf(s *snapshot.Site) DevicesHead {
+	head := DevicesHead{Scans: scanRows(s), Units: slices.Sorted(maps.Keys(s.Units)), Unused: "not known"}
+	head.Empty = absence(s, snapshot.ResourceModules, "devices", "This site has no IOModule.")
+	if s.Knows(snapshot.ResourceControlModules) {
+		head.Unused = "no Unit"
+	}
+	return head
 }
 
 // DeviceRow is an IOModule.
@@ -77,6 +90,9 @@ func deviceRowOf(s *snapshot.Site, module *physical.IOModule, now time.Time) Dev
 	switch {
 	case out != nil:
 		row.What = "is out of service: " + prose.Sentence(out.Reason)
+		if status.State == physical.ModuleOnline {
+			row.Todo = "It responds. Put it back into service when the work has ended."
+		}
 	case status.State != physical.ModuleOnline:
 		explanation := explain.Module(module)
 		row.What = explanation.What + reasonIn(module) + "."

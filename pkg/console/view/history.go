@@ -22,6 +22,8 @@ type Entry struct {
 	UserLabel string `json:"userLabel,omitempty"`
 	// Priority is that of an alarm that begins.
 	Priority int `json:"priority,omitempty"`
+	// Routine is true for the steps and writes that each command causes. The page of a Unit leaves them out.
+	Routine bool `json:"routine,omitempty"`
 }
 
 // JournalHead is the state of a list of records.
@@ -84,12 +86,19 @@ func (r Records) entries(zone *time.Location) []Entry {
 		entries[i] = Entry{
 			Number: record.Name, At: record.OccurredAt.UnixMilli(), Type: record.Type, Unit: record.Unit, Run: record.RunID,
 			User: record.Actor, UserLabel: userLabel(record.Actor), Text: frontend.DescribeRecord(record, zone),
+			Routine: isRoutine(record),
 		}
 		if frontend.AlarmRaised(record) {
 			entries[i].Priority = record.Priority.Rank()
 		}
 	}
 	return entries
+}
+
+// isRoutine reports whether a record is a step, or a write of a stop. The end of a pending stop is news, because no command causes it.
+func isRoutine(record *physical.JournalRecord) bool {
+	writeOfStop := record.Type == physical.RecordStop && record.Action != physical.ActionEnded
+	return writeOfStop || record.Type == physical.RecordStep
 }
 
 // oldestFirst returns a copy of the records in the order in which they occurred.

@@ -108,3 +108,14 @@ func TestFullPageLinksToOlderRecords(t *testing.T) {
 	assert.False(t, Records{Items: make([]physical.JournalRecord, MaxRecords-1)}.head().Full)
 	assert.True(t, Records{Items: make([]physical.JournalRecord, MaxRecords)}.head().Full)
 }
+
+// Req: U-02
+func TestHistoryShowsDeliveredPendingStop(t *testing.T) {
+	entries := Records{Items: []physical.JournalRecord{
+		{Type: physical.RecordStop, Action: physical.ActionEnded, Subject: "plc"},
+		{Type: physical.RecordStop, Action: physical.ActionSafeValues},
+		{Type: physical.RecordStep, Action: "stop"},
+	}}.entries(time.UTC)
+	shown := slices.DeleteFunc(entries, func(entry Entry) bool { return entry.Routine })
+	assert.Equal(t, []string{"plc has taken its pending stop"}, names(shown, func(entry Entry) string { return entry.Text }))
+}

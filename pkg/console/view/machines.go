@@ -21,6 +21,8 @@ import (
 type MachinesHead struct {
 	Clusters []ClusterRow `json:"clusters,omitempty"`
 	Sweeps   []Sweep      `json:"sweeps,omitempty"`
+	// Unknown is the reason if a machine may exist although it has no row.
+	Unknown string `json:"unknown,omitempty"`
 }
 
 // MachineRow is a machine, or an address whose machine cannot be approved. It does not have the machine's fingerprint: the approver reads
@@ -51,8 +53,9 @@ type MachineRow struct {
 	Finding string `json:"finding,omitempty"`
 	// Operation is an upgrade, reboot, reset or replacement.
 	Operation *Operation `json:"operation,omitempty"`
-	// MayAct is true if the user may approve the machine, or reboot it.
-	MayAct bool `json:"mayAct,omitempty"`
+	// Offer is the form or button for the next step. MayAct is true if the user has the permission for it.
+	Offer  Offer `json:"offer,omitempty"`
+	MayAct bool  `json:"mayAct,omitempty"`
 
 	// The rest is only for a machine that waits for approval.
 	Disks     []Disk   `json:"disks,omitempty"`
@@ -95,6 +98,38 @@ const (
 	WaitsForApproval WaitsFor = "approval"
 	WaitsForReboot   WaitsFor = "reboot"
 )
+
+// Offer is what the page offers for a machine.
+type Offer string
+
+// The offers. OfferApproveInstalled is an approval without choices, because the machine keeps its configuration.
+const (
+	OfferApprove           Offer = "approve"
+	OfferApproveInstalled  Offer = "approveInstalled"
+	OfferWithdrawRejection Offer = "withdrawRejection"
+	OfferReboot            Offer = "reboot"
+)
+
+// IsInstalled reports whether another approval of a machine would install nothing.
+func IsInstalled(machine *talos.TalosMachine) bool {
+	return talos.KeepsConfiguration(machine) && !talos.HasLapsed(machine)
+}
+
+// offerFor returns the offer for the next step that the state of a machine names, or "".
+func offerFor(machine *talos.TalosMachine, state machinestate.State) Offer {
+	switch {
+	case machine.Spec.Rejected != nil:
+		return OfferWithdrawRejection
+	case state.Need == machinestate.NeedsReboot:
+		return OfferReboot
+	case state.Need == machinestate.NeedsApproval:
+		return OfferApprove
+	case state.Reason == machinestate.ReasonNotApproved, state.Reason == talos.ConditionSharesHardware && IsInstalled(machine):
+		return OfferApproveInstalled
+	default:
+		return ""
+	}
+}
 
 // machineRows returns the machines that wait for approval, and then the others. The order does not depend on whether a machine has
 // failed.
@@ -142,15 +177,21 @@ func machineRowOf(s *snapshot.Site, machine *talos.TalosMachine) MachineRow {
 	} else {
 		row.Problem = messageOf(state.Message)
 	}
-	switch state.Need {
-	case machinestate.NeedsReboot:
+	row.Offer = offerFor(machine, state)
+	row.MayAct = row.Offer != "" && s.Permissions.Allow(access.Approve, machine.Name)
+	switch row.Offer {
+	case OfferReboot:
 		row.WaitsFor = WaitsForReboot
 		row.MayAct = s.Permissions.Allow(access.Reboot, machine.Name)
-	case machinestate.NeedsApproval:
+	case OfferWithdrawRejection:
+		reason := prose.WithFullStop(machine.Spec.Rejected.Reason)
+		row.Problem = "It was rejected: " + reason + " To approve it, withdraw the rejection first."
+	case OfferApproveInstalled:
+		row.Shared = prose.Sentence(frontend.SharedWith(machine))
+	case OfferApprove:
 		row.WaitsFor = WaitsForApproval
 		row.Shared = prose.Sentence(frontend.SharedWith(machine))
 		row.Renewal = talos.IsWiped(machine) || talos.HasLapsed(machine)
-		row.MayAct = s.Permissions.Allow(access.Approve, machine.Name)
 		for _, disk := range frontend.HardwareOf(machine).Disks {
 			row.Disks = append(row.Disks, Disk{Path: disk.Path, Text: frontend.DescribeDisk(&disk), HasTalos: disk.System})
 		}

@@ -20,10 +20,13 @@ type PlantHead struct {
 	FailedDevices int `json:"failedDevices,omitempty"`
 	// ValuesProblem is the reason if some tiles get no values.
 	ValuesProblem string `json:"valuesProblem,omitempty"`
+	// Empty is the sentence for a page without Units.
+	Empty string `json:"empty"`
 }
 
 func plantHeadOf(s *snapshot.Site, a *alarms, now time.Time) PlantHead {
 	head := PlantHead{SomeAlarms: firstOf(a.ofNoUnit), Notices: waitingMachines(s)}
+	head.Empty = absence(s, snapshot.ResourceUnits, "Units", "The site "+s.Namespace+" has no Unit.")
 	for _, module := range s.Modules {
 		if markOf(module, module.OutOfServiceAt(now) != nil) == MarkFailure {
 			head.FailedDevices++

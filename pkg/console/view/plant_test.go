@@ -199,7 +199,7 @@ func TestUnitNamesWhatIsInTheWay(t *testing.T) {
 		fmt.Sprint(head.Blockers))
 	have := fmt.Sprint(names(head.Devices, func(c DeviceChain) string { return c.Name + " " + string(c.Mark) }))
 	assert.Equal(t, "[mixer  pump F]", have)
-	assert.True(t, unitHeadOf(s, alarmsOf(s), "absent", now).Missing, "a Unit that does not exist is not missing")
+	assert.NotEmpty(t, unitHeadOf(s, alarmsOf(s), "absent", now).Missing, "a Unit that does not exist is not missing")
 }
 
 // Req: S-23

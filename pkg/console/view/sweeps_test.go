@@ -71,7 +71,11 @@ func TestRowsShowEachMachineState(t *testing.T) {
 				assert.Contains(t, row.State, operation)
 			} else {
 				assert.Equal(t, strings.TrimSuffix(tc.Phase+": "+tc.Reason, ": "), row.State)
-				assert.Contains(t, row.Problem, tc.NextStep)
+				assert.Contains(t, row.Problem, strings.ReplaceAll(tc.NextStep, "remove spec.rejected", "withdraw the rejection"))
+			}
+			if advice := strings.ToLower(row.Problem); strings.Contains(advice, "approve it") || strings.Contains(advice, "approve this") {
+				assert.NotEmpty(t, row.Offer, "the page has no form for: %s", row.Problem)
+				assert.True(t, row.MayAct)
 			}
 			assert.Equal(t, milliseconds(&tc.Since), row.Since)
 			assert.Equal(t, tc.NeedsUser, row.NeedsUser)

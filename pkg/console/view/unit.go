@@ -18,7 +18,8 @@ import (
 // UnitHead is the page of a Unit, without its tags.
 type UnitHead struct {
 	UnitRow `tstype:",extends"`
-	Missing bool `json:"missing,omitempty"`
+	// Missing is the sentence for a Unit that does not exist, or is not known.
+	Missing string `json:"missing,omitempty"`
 	// Commands are those that the state allows, if the user may send them.
 	Commands []AllowedCommand `json:"commands,omitempty"`
 	// Override is true if the user may ignore blockers, and Write if the user may write tags.
@@ -94,7 +95,7 @@ type Blocker struct {
 	What    string `json:"what"`
 	Todo    string `json:"todo,omitempty"`
 	Mark    Mark   `json:"mark,omitempty"`
-	// Overridable is true if an override ignores the problem.
+	// Overridable is true if an override ignores the problem, at least for the manual form of the command.
 	Overridable bool `json:"overridable,omitempty"`
 }
 
@@ -109,8 +110,8 @@ type DeviceChain struct {
 func unitHeadOf(s *snapshot.Site, a *alarms, name string, now time.Time) UnitHead {
 	unit := s.Units[name]
 	if unit == nil {
-		// Report the Unit as missing only after all objects were read. Before that, it may just not have arrived yet.
-		return UnitHead{UnitRow: UnitRow{UnitSummary: UnitSummary{Name: name}}, Missing: s.Synced}
+		missing := absence(s, snapshot.ResourceUnits, "Units", "There is no Unit "+name+" in "+s.Namespace+".")
+		return UnitHead{UnitRow: UnitRow{UnitSummary: UnitSummary{Name: name}}, Missing: missing}
 	}
 	// labeled is a copy of the Unit for display, with the values of the current run in place of the names of parameters.
 	labeled := labeledUnit(s, unit)
@@ -127,7 +128,7 @@ func unitHeadOf(s *snapshot.Site, a *alarms, name string, now time.Time) UnitHea
 		ReservedTags:     frontend.ReservedTags(unit),
 		Commanded:        map[string]string{},
 		Parameters:       parametersOf(unit),
-		Advice:           adviceOf(s, unit),
+		Advice:           adviceOf(s, unit, now),
 		Sequence:         sequenceOf(labeled),
 		Interlocks:       interlocksOf(labeled, now),
 		Completion:       completionOf(labeled),
@@ -181,7 +182,7 @@ func parametersOf(unit *physical.Unit) []Parameter {
 
 // blockerOf returns a blocker for the page. It adds advice about an IOModule that is not Online.
 func blockerOf(s *snapshot.Site, blocker physical.UnitBlocker) Blocker {
-	shown := Blocker{What: strings.TrimSuffix(blocker.Message, ".") + ".", Overridable: blocker.Overridable}
+	shown := Blocker{What: strings.TrimSuffix(blocker.Message, ".") + ".", Overridable: frontend.OverridableInManual(blocker)}
 	aboutState := []string{physical.ReasonModuleFault, physical.ReasonModuleUnknown}
 	// Check the IOModule again. It arrives through another watch than the Unit, and may already be Online.
 	module := s.Modules[blocker.Object]

@@ -40,7 +40,7 @@ func TestManualAndClearNeedTheirVerbs(t *testing.T) {
 		"without manual":        {[]access.Permission{access.Command, access.Start}, held, nil},
 		"without start":         {[]access.Permission{access.Command, access.Manual}, held, nil},
 		"latched":               {all, latched, []string{"CLEAR"}},
-		"still moving":          {all, func(u *physical.Unit) { held(u); plugintest.StillMoves(u) }, nil},
+		"still moving":          {all, func(u *physical.Unit) { held(u); plugintest.StillMoves(u) }, []string{"CLEAR"}},
 		"without a runtime":     {all, func(u *physical.Unit) { latched(u); u.Status.Stop = nil }, nil},
 		"paused":                {all, func(u *physical.Unit) { latched(u); u.Status.FailedStop = nil }, []string{"CLEAR"}},
 		"latched without start": {[]access.Permission{access.Command, access.Manual}, latched, nil},

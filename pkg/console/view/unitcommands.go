@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // commandsOf returns the commands that a Unit allows, the safest first. A command that keeps the state, such as HOLD in Held, is offered
@@ -26,12 +27,7 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 	notSafeYet := safe != nil && safe.Status != metav1.ConditionTrue
 	// Pending means that the stop is still in progress, so it is too early to repeat the command.
 	repeatCanHelp := notSafeYet && safe.Reason != physical.ReasonPending
-	var out []AllowedCommand
-	// CLEAR ends a failed stop. It is added separately, because it does not change the state of the Unit.
-	if plantconfig.StopOf(unit).Clear == physical.ClearAllowed {
-		name := string(isa88.Clear)
-		out = append(out, AllowedCommand{Name: name, Label: name, To: string(state), Warning: frontend.ClearWarning})
-	}
+	out := clearCommandOf(unit)
 	for _, name := range plantconfig.AllowedCommands(state, nil) {
 		next, _ := isa88.Next(isa88.State(state), name)
 		if string(next) == string(state) && !repeatCanHelp {
@@ -45,6 +41,24 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 		return cmp.Compare(slices.Index(order, isa88.Command(x.Name)), slices.Index(order, isa88.Command(y.Name)))
 	})
 	return out
+}
+
+// clearCommandOf returns CLEAR, which ends a failed stop without a change of the state, or nil. While the equipment may still move, CLEAR
+// needs an override, and is offered only if the server advises that.
+func clearCommandOf(unit *physical.Unit) []AllowedCommand {
+	name := string(isa88.Clear)
+	command := AllowedCommand{Name: name, Label: name, To: string(unit.Status.State), Warning: frontend.ClearWarning}
+	fallback := ptr.Deref(unit.Status.Advice, physical.UnitAdvice{}).Fallback
+	switch stop := plantconfig.StopOf(unit); {
+	case stop.Clear == physical.ClearAllowed:
+	case stop.Clear == physical.ClearNeedsOverride && fallback != nil && fallback.Command == physical.CommandClear:
+		command.Blocked = true
+		command.Overridable = true
+		command.Warning = "CLEAR needs an override: " + prose.WithFullStop(stop.Message) + " " + frontend.ClearWarning
+	default:
+		return nil
+	}
+	return []AllowedCommand{command}
 }
 
 // automaticCommand describes the normal (not manual) form of a command that takes the Unit to the state next.

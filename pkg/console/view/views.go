@@ -115,14 +115,13 @@ func Journal(listed Records, runs []Records, filter Filter, zone *time.Location)
 
 // Machines returns the page of machines.
 func Machines(s *snapshot.Site) View {
-	head := MachinesHead{Clusters: clusterRows(s), Sweeps: sweepsOf(s)}
+	head := MachinesHead{Clusters: clusterRows(s), Sweeps: sweepsOf(s), Unknown: absence(s, snapshot.ResourceMachines, "machines", "")}
 	return viewOf(head, machineRows(s), func(row MachineRow) string { return row.Name })
 }
 
 // Devices returns the page of devices.
 func Devices(s *snapshot.Site, now time.Time) View {
-	head := DevicesHead{Scans: scanRows(s), Units: slices.Sorted(maps.Keys(s.Units))}
-	return viewOf(head, deviceRows(s, now), func(row DeviceRow) string { return row.Name })
+	return viewOf(devicesHeadOf(s), deviceRows(s, now), func(row DeviceRow) string { return row.Name })
 }
 
 // milliseconds returns a time for the page, or 0.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -15,10 +16,31 @@ import (
 
 // refusedValue matches the beginning of the server's message about an invalid value.
 // For example: `Invalid value: "abc": `. The group is the quoted value.
-var refusedValue = regexp.MustCompile(`^(?:Invalid|Required|Unsupported|Forbidden) ?value: ("[^"]*"): `)
+var refusedValue = regexp.MustCompile(`^(?:Invalid|Required|Unsupported|Forbidden) ?value: ("(?:[^"\\]|\\.)*"): `)
 
 // conflict matches the beginning of the server's message about a conflict.
 var conflict = regexp.MustCompile(`^Operation cannot be fulfilled on \S+ "[^"]*": `)
+
+// forbidden matches the beginning of the server's message about a forbidden request.
+var forbidden = regexp.MustCompile(`^\S+( "[^"]*")? is forbidden: `)
+
+// denial matches the messages of an authorizer and of the admission plugins about a missing permission. The groups are the verb and the
+// resource.
+var denial = regexp.MustCompile(`(?:" cannot (\S+)|" needs the verb "(\S+)" on) resource "([^"]+)"`)
+
+// MissingPermission returns the verb and the resource, such as "units/command", for which the server has denied a request. Both are empty
+// for any other error.
+func MissingPermission(err error) (verb, resource string) {
+	var response apierrors.APIStatus
+	if !apierrors.IsForbidden(err) || !errors.As(err, &response) {
+		return "", ""
+	}
+	match := denial.FindStringSubmatch(response.Status().Message)
+	if match == nil {
+		return "", ""
+	}
+	return match[1] + match[2], match[3]
+}
 
 // Describe returns the reason in an error of the server. It leaves out the object, which the user knows.
 // If subject is not nil, it returns the user's name for a field of the request, and each problem begins with this name.
@@ -42,6 +64,26 @@ func Describe(err error, subject func(field string) string) string {
 	}
 	return strings.Join(problems, "; ")
 }
+
+// SplitCause returns the text that the user has sent for an invalid field, and the rule that it breaks. The value is empty if the server
+// names none. It may contain control characters.
+func SplitCause(cause metav1.StatusCause) (value, rule string) {
+	match := refusedValue.FindStringSubmatch(cause.Message)
+	if match == nil {
+		return "", cause.Message
+	}
+	// The validation quotes some values itself, and Kubernetes quotes them again.
+	value = match[1]
+	for range 2 {
+		if unquoted, err := strconv.Unquote(value); err == nil && value[0] == '"' {
+			value = unquoted
+		}
+	}
+	return value, cause.Message[len(match[0]):]
+}
+
+// WithoutObject returns the message of a Forbidden error without the resource and the name that precede its reason.
+func WithoutObject(message string) string { return forbidden.ReplaceAllString(message, "") }
 
 // TagOf returns a subject for Describe that maps the field writes[i] to its tag.
 func TagOf(writes []physical.TagWrite) func(field string) string {

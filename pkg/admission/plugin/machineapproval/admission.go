@@ -94,7 +94,8 @@ func (p *Plugin) validateMachine(ctx context.Context, a admission.Attributes) er
 	case action.kind == approving && terminating:
 		return refuse("a machine that is being deleted cannot be approved", metav1.StatusCause{Type: talos.CauseMachineTerminating})
 	case action.kind == approving && machine.Spec.Rejected != nil:
-		return refuse("a machine with spec.rejected cannot be approved; clear spec.rejected through the approval subresource")
+		return refuse("a machine with spec.rejected cannot be approved; clear spec.rejected through the approval subresource",
+			metav1.StatusCause{Type: metav1.CauseTypeForbidden, Field: "spec.approved"})
 	// The server itself may make only one of these writes: it may withdraw an approval, because that only stops its work on the machine.
 	case action.kind != withdrawing && p.server.Is(a.GetUserInfo()):
 		return refuse("only users can approve, not the fieldplane server: it cannot " + action.String())

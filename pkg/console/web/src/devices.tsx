@@ -11,7 +11,7 @@ import { Scans } from './scans'
 import { clock, lastKnown, since } from './text'
 
 export function Devices() {
-  const { site, denied } = frame.value!
+  const { site } = frame.value!
   const search = useSignal('')
   const text = search.value.toLowerCase()
   const keys = order.value.toSorted(compare).filter(key => {
@@ -20,14 +20,12 @@ export function Devices() {
   })
   const failed = order.value.filter(key => row<DeviceRow>(key)!.value.mark === 'F').length
   const chosen = row<DeviceRow>(route.value.item)?.value
-  const { scans, units } = head.value as DevicesHead
+  const { scans, units, empty } = head.value as DevicesHead
   if (!order.value.length)
     return (
       <>
         <h1 class="hidden">Devices</h1>
-        {!scans.length && (
-          <p class="empty">{denied?.includes('iomodules') ? 'The devices are not known.' : 'This site has no IOModule.'}</p>
-        )}
+        {!scans.length && <p class="empty">{empty}</p>}
         <Scans scans={scans} site={site} />
       </>
     )
@@ -82,7 +80,7 @@ function Row({ name, site, chosen }: { name: string; site: string; chosen: boole
 }
 
 function UnitLinks({ of, site, most = Infinity }: { of?: string[]; site: string; most?: number }) {
-  if (!of?.length) return <span class="dim">no Unit</span>
+  if (!of?.length) return <span class="dim">{(head.value as DevicesHead).unused}</span>
   return (
     <>
       {of.slice(0, most).map((unit, index) => (

@@ -70,7 +70,7 @@ export const Recent = ({ of, unit }: { of: History; unit: string }) => (
     <JournalState of={of} empty={!of.entries} />
     <ol class="history">
       {of.entries
-        ?.filter(entry => entry.type !== 'Step' && entry.type !== 'Stop')
+        ?.filter(entry => !entry.routine)
         .slice(0, 10)
         .map(entry => (
           <li key={entry.number} class={entry.type}>

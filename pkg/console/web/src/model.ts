@@ -48,6 +48,7 @@ export interface Action {
   reject?: {
     machine: string
     reason?: string
+    withdraw?: boolean
   }
   reboot?: {
     machine: string
@@ -400,6 +401,8 @@ export interface SomeAlarms {
 export interface DevicesHead {
   scans: ScanRow[]
   units?: string[]
+  empty: string
+  unused: string
 }
 export interface DeviceRow extends Overrides {
   name: string
@@ -472,6 +475,7 @@ export interface Entry {
   text: string
   userLabel?: string
   priority?: number /* int */
+  routine?: boolean
 }
 export interface JournalHead {
   read?: boolean
@@ -538,6 +542,7 @@ export interface Limit {
 export interface MachinesHead {
   clusters?: ClusterRow[]
   sweeps?: Sweep[]
+  unknown?: string
 }
 export interface MachineRow {
   name: string
@@ -558,6 +563,7 @@ export interface MachineRow {
   problem?: string
   finding?: string
   operation?: Operation
+  offer?: Offer
   mayAct?: boolean
   disks?: Disk[]
   declared: Declared
@@ -582,6 +588,11 @@ export interface Disk {
 export const WaitsForApproval = 'approval'
 export const WaitsForReboot = 'reboot'
 export type WaitsFor = typeof WaitsForApproval | typeof WaitsForReboot
+export const OfferApprove = 'approve'
+export const OfferApproveInstalled = 'approveInstalled'
+export const OfferWithdrawRejection = 'withdrawRejection'
+export const OfferReboot = 'reboot'
+export type Offer = typeof OfferApprove | typeof OfferApproveInstalled | typeof OfferWithdrawRejection | typeof OfferReboot
 
 //////////
 // source: maintenance.go
@@ -669,6 +680,7 @@ export interface PlantHead extends SomeAlarms {
   notices?: Notice[]
   failedDevices?: number /* int */
   valuesProblem?: string
+  empty: string
 }
 export interface UnitRow extends UnitSummary {
   description?: string
@@ -803,7 +815,7 @@ export interface TagValue {
 // source: unit.go
 
 export interface UnitHead extends UnitRow, SomeAlarms, Overrides {
-  missing?: boolean
+  missing?: string
   commands?: AllowedCommand[]
   override?: boolean
   write?: boolean

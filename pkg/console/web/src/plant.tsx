@@ -18,8 +18,6 @@ const around = { width: 40, height: 176 }
 export function Plant() {
   const plant = head.value as PlantHead
   const units = order.value.map(name => row<UnitRow>(name)!.value).sort(byPlace)
-  const { site, denied } = frame.value!
-  const empty = denied?.includes('units') ? `The Units of ${site} are not known.` : `The site ${site} has no Unit.`
   // A forgotten search must not hide Units later.
   useEffect(() => () => void (search.value = ''), [])
   return (
@@ -34,7 +32,7 @@ export function Plant() {
         </Choice>
         <Search of={search} label="Search Units" />
       </div>
-      {units.length ? <Tiles units={units} /> : <p class="empty">{empty}</p>}
+      {units.length ? <Tiles units={units} /> : <p class="empty">{plant.empty}</p>}
       {plant.valuesProblem && <p class="warning">Some tiles get no values. {plant.valuesProblem}</p>}
       {plant.alarms?.length ? (
         <section class={plant.alarms[0].returned ? 'panel' : `panel urgent${plant.alarms[0].priority}`}>

@@ -22,16 +22,10 @@ import { BriefValue, KeyValue, Value } from './value'
 export function Unit() {
   const unit = head.value as UnitHead
   const { site } = frame.value!
-  const { item, command } = route.value
+  const { command } = route.value
   return (
     <>
-      {unit.missing ? (
-        <p class="empty">
-          There is no Unit {item} in {site}.
-        </p>
-      ) : (
-        <Title unit={unit} site={site} />
-      )}
+      {unit.missing ? <p class="empty">{unit.missing}</p> : <Title unit={unit} site={site} />}
       <Contained>{command && <Review key={command} site={site} unit={unit} label={command} />}</Contained>
       <Contained>{!unit.missing && <Desk key={unit.name} unit={unit} site={site} />}</Contained>
     </>

@@ -7,6 +7,7 @@ package console
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -53,6 +54,33 @@ func TestSlowCommandKeepsPage(t *testing.T) {
 	s := dayShift(t)
 	s.answers = make(chan struct{})
 	browser.Run(t, "slow-command.mjs", s.serve(t), map[string]func() error{"answer": func() error { close(s.answers); return nil }})
+}
+
+// Req: U-02, U-03
+func TestNoAddressOrErrorTakesTheConsoleDown(t *testing.T) {
+	browser.Run(t, "addresses.mjs", dayShift(t).serve(t), nil)
+}
+
+// Req: U-03, R-05
+func TestTypedTextStaysUntilItIsRecorded(t *testing.T) {
+	browser.Run(t, "entries.mjs", dayShift(t).serve(t), nil)
+}
+
+// Req: U-03, S-13
+func TestLostConnectionLeavesTrueOutcomes(t *testing.T) {
+	s := dayShift(t)
+	browser.Run(t, "lost-reply.mjs", s.serve(t), map[string]func() error{"commands": func() error {
+		var sent []string
+		for _, action := range s.client.Actions() {
+			if create, ok := action.(clienttesting.CreateActionImpl); ok && action.GetSubresource() == "command" {
+				sent = append(sent, string(create.Object.(*physical.UnitCommand).Spec.Command)+" "+create.Namespace+"/"+create.Name)
+			}
+		}
+		if have := strings.Join(sent, ", "); have != "START site-a/packing, HOLD site-a/dosing, HOLD site-a/filling" {
+			return fmt.Errorf("the cluster has got: %s", have)
+		}
+		return nil
+	}})
 }
 
 // Req: S-13

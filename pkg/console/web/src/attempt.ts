@@ -2,7 +2,7 @@
 import { useSignal, useSignalEffect } from '@preact/signals'
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import type { Order } from './connection'
-import { dismiss, type Life, outcomeOf, send } from './life'
+import { dismiss, type Life, list, outcomeOf, send } from './life'
 
 // Submit checks the entries of a form, and sends its actions. It throws an Error for a wrong entry.
 export type Submit = (send: (title: string, action: Order) => Life, isOpen: () => boolean) => unknown
@@ -19,7 +19,7 @@ export function useAttempt(site: string, onDone: () => void) {
     () => () => {
       open.current = false
       // The user may believe that closing the form has canceled them.
-      for (const life of sent.peek()) life.listed.value = true
+      sent.peek().forEach(list)
     },
     [],
   )

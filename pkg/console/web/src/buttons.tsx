@@ -16,7 +16,7 @@ export function Act({ title, action, site, sent, ...look }: ActProps) {
   return <Button {...look} busy={isSent(title, site)} click={click} />
 }
 
-export const Hold = ({ unit, site, ...look }: Look & { unit: string; site?: string }) => (
+export const Hold = ({ unit, site, ...look }: Look & Pick<ActProps, 'site' | 'sent'> & { unit: string }) => (
   <Act {...look} title={`HOLD ${unit}`} action={{ command: { unit, name: 'HOLD' } }} site={site}>
     HOLD
   </Act>

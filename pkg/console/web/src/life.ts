@@ -34,6 +34,7 @@ export const lives = signal<Life[]>([])
 
 export const outcomeOf = (life: Life) => life.status.value.outcome
 export const stops = ({ action }: Life) => ['HOLD', 'STOP', 'ABORT'].includes(action.command?.name ?? '')
+export const list = (life: Life) => void (life.listed.value = true)
 export const dismiss = (life: Life) => void (lives.value = lives.value.filter(other => other !== life))
 
 // isSent reports whether an action with this title waits for its reply.
@@ -52,7 +53,7 @@ export function send(title: string, action: Order, site = frame.value!.site): Li
   const outdated = (other: Life) =>
     outcomeOf(other) === 'done' || (outcomeOf(other) !== 'sent' && other.title === title && other.site === site)
   lives.value = [...lives.value.filter(other => !outdated(other)), life]
-  setTimeout(() => (life.listed.value = true), quickTime)
+  setTimeout(list, quickTime, life)
   setTimeout(() => (status.value = { ...status.value, overdue: true }), confirmationTime)
   return life
 
@@ -65,7 +66,7 @@ export function send(title: string, action: Order, site = frame.value!.site): Li
 
 function settle(life: Life, status: Status) {
   life.status.value = status
-  if (status.outcome !== 'done') life.listed.value = true
+  if (status.outcome !== 'done') list(life)
   else if (life.listed.value) setTimeout(dismiss, doneTime, life)
   else dismiss(life)
 }

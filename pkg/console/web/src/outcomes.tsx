@@ -2,7 +2,7 @@
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks'
 import { Hold } from './buttons'
 import { away, frame, head, row } from './connection'
-import { dismiss, type Life, lives, outcomeOf, type Status, stops } from './life'
+import { dismiss, type Life, list, lives, outcomeOf, type Status, stops } from './life'
 import type { UnitSummary } from './model'
 import { clock } from './text'
 
@@ -10,16 +10,15 @@ import { clock } from './text'
 const stopped: Record<string, RegExp> = { HOLD: /^(Hold|Held|Stopp|Abort)/, STOP: /^(Stopp|Abort)/, ABORT: /^Abort/ }
 
 export function Outcomes() {
-  const list = useRef<HTMLDivElement>(null)
+  const box = useRef<HTMLDivElement>(null)
   const listed = lives.value.filter(life => life.listed.value)
   // An unconfirmed stop stays in sight. Otherwise the newest action does.
   useLayoutEffect(() => {
-    const shown =
-      list.current!.querySelector<HTMLElement>('.unconfirmed') ?? list.current!.querySelector<HTMLElement>('.outcome:last-child')
-    list.current!.scrollTop = shown?.offsetTop ?? 0
+    const shown = box.current!.querySelector<HTMLElement>('.unconfirmed') ?? box.current!.querySelector<HTMLElement>('.outcome:last-child')
+    box.current!.scrollTop = shown?.offsetTop ?? 0
   }, [listed.map(outcomeOf).join(), listed.filter(isUnconfirmedStop).length])
   return (
-    <div class="outcomes" ref={list}>
+    <div class="outcomes" ref={box}>
       {listed.map(life => (
         <Outcome key={life} of={life} />
       ))}
@@ -76,7 +75,7 @@ function Outcome({ of: life }: { of: Life }) {
           </>
         )}
       </span>
-      {unit && (mayMove || (unconfirmed && failed)) && <Hold unit={unit} site={life.site} label={`HOLD ${unit} now`} />}
+      {unit && (mayMove || (unconfirmed && failed)) && <Hold unit={unit} site={life.site} label={`HOLD ${unit} now`} sent={list} />}
       <button type="button" class="plain" aria-label="Close the message" disabled={status.outcome === 'sent'} onClick={() => dismiss(life)}>
         ×
       </button>

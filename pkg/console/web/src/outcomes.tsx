@@ -33,10 +33,15 @@ function isUnconfirmedStop(life: Life) {
   return stops(life) && !status.harmless && (hasFailed(status) || (status.outcome === 'sent' && Boolean(status.overdue)))
 }
 
-// showsStopped reports whether the page shows that the Unit of a stop command has stopped.
+const unitOf = ({ action: { command, recover, write } }: Life) => (command ?? recover ?? write)?.unit
+const mayMove = (life: Life) => !stops(life) && ['sent', 'done', 'unknown'].includes(outcomeOf(life))
+
+// showsStopped reports whether the page shows that the Unit of a stop command has stopped, and no listed action may have started it since.
 function showsStopped({ site, action: { command } }: Life) {
-  const unit = [row<UnitSummary>(command!.unit)?.value, head.value as UnitSummary | null].find(summary => summary?.name === command!.unit)
-  return site === frame.value?.site && !away.value && unit && !unit.notSafe && stopped[command!.name].test(unit.state)
+  const { unit: name, name: verb } = command!
+  const unit = [row<UnitSummary>(name)?.value, head.value as UnitSummary | null].find(summary => summary?.name === name)
+  const current = site === frame.value?.site && !away.value && !lives.value.some(other => unitOf(other) === name && mayMove(other))
+  return current && unit && !unit.notSafe && stopped[verb].test(unit.state)
 }
 
 function adviceOf(life: Life) {
@@ -50,10 +55,8 @@ const textOf = ({ action }: Life) =>
 
 function Outcome({ of: life }: { of: Life }) {
   const status = life.status.value
-  const { command, recover, write } = life.action
-  const unit = (command ?? recover ?? write)?.unit
+  const unit = unitOf(life)
   const failed = hasFailed(status)
-  const mayMove = !stops(life) && ['sent', 'done', 'unknown'].includes(status.outcome)
   const unconfirmed = isUnconfirmedStop(life)
   const needless = unconfirmed && showsStopped(life)
   useEffect(() => void (needless && failed && dismiss(life)), [needless, failed])
@@ -75,7 +78,7 @@ function Outcome({ of: life }: { of: Life }) {
           </>
         )}
       </span>
-      {unit && (mayMove || (unconfirmed && failed)) && <Hold unit={unit} site={life.site} label={`HOLD ${unit} now`} sent={list} />}
+      {unit && (mayMove(life) || (unconfirmed && failed)) && <Hold unit={unit} site={life.site} label={`HOLD ${unit} now`} sent={list} />}
       <button type="button" class="plain" aria-label="Close the message" disabled={status.outcome === 'sent'} onClick={() => dismiss(life)}>
         ×
       </button>

@@ -43,11 +43,7 @@ func (s Scaling) Raw(text string, t DataType) (any, error) {
 	if raw, ok := s.nearestRaw(exact, t); ok {
 		return raw, nil
 	}
-	if s.on {
-		rawFloat, _ := exact.Float64()
-		return nil, fmt.Errorf("has the raw value %s, which %s", strconv.FormatFloat(rawFloat, 'g', -1, 64), t.rule())
-	}
-	return nil, errors.New(t.rule())
+	return nil, errors.New(s.rule(t))
 }
 
 // rawOfText is Raw for a string that is not a number. Only a value without a type and without scaling accepts it, as a bool or a string.
@@ -56,14 +52,14 @@ func (s Scaling) rawOfText(text string, t DataType) (any, error) {
 	hexadecimal := strings.NewReplacer("16#", "0x", "0X", "0x", "_", "").Replace(text)
 	if strings.HasPrefix(hexadecimal, "0x") && t.Integer() && !s.on {
 		if value, err := ParseNoValue(hexadecimal, t); err == nil {
-			return nil, fmt.Errorf("must be a decimal number: for dataType %s, write %v", t, value)
+			return nil, fmt.Errorf("must be a decimal number: write %v", value)
 		}
 	}
 	switch {
 	case t != "" && strings.Contains(text, ","):
 		return nil, errors.New("must be a number without commas: write the decimal point as in 42.5")
 	case t != "":
-		return nil, fmt.Errorf("must be a decimal number without a unit for dataType %s", t)
+		return nil, errors.New("must be a decimal number without a unit")
 	case s.on:
 		return nil, errors.New("must be a decimal number without a unit, because it is scaled")
 	case text == "true" || text == "false":
@@ -131,15 +127,16 @@ func asType(value any, t DataType) (any, bool) {
 	return FromBits(t, bits)
 }
 
-// rule describes the numbers that a data type accepts.
-func (t DataType) rule() string {
+// rule describes the numbers that fit a data type. It uses engineering units, because an operator sees neither raw values nor the type.
+func (s Scaling) rule(t DataType) string {
 	switch limit, ok := integers[t]; {
+	case ok && s.on:
+		raw := Range{Low: float64(limit.low), High: float64(limit.high)}
+		return "must be from " + raw.Convert(Scaling{}, s).String()
 	case ok:
-		return fmt.Sprintf("must be a whole number from %d to %d for dataType %s", limit.low, limit.high, t)
-	case t == Float32:
-		return "must fit a float32"
-	case t == Float64 || t == "":
-		return "must be finite"
+		return fmt.Sprintf("must be a whole number from %d to %d", limit.low, limit.high)
+	case t.Float() || t == "":
+		return "is too large"
 	default:
 		return fmt.Sprintf("must have another dataType: %s is unknown", t)
 	}

@@ -34,24 +34,27 @@ func (c Channels) checkValue(r *Resolved, text string, path *field.Path) field.E
 	scaling := ScalingOf(r.Scaling)
 	dataType := driver.DataType(r.DataType)
 	_, err := scaling.Raw(text, dataType)
-	_, parseErr := strconv.ParseFloat(text, 64)
+	value, parseErr := strconv.ParseFloat(text, 64)
 	// rule is the rule that the value breaks, or "" while the value is valid.
 	rule := ""
 	if err != nil {
 		rule = err.Error()
 	}
 	// If the user wrote the display text of a number, such as "On" for 1, name the number in the message.
+	isText := false
 	untypedText := dataType == "" && parseErr != nil
 	if err != nil || untypedText {
 		for _, number := range slices.Sorted(maps.Keys(r.Texts)) {
 			if strings.EqualFold(r.Texts[number], text) {
 				rule = fmt.Sprintf("is the text for %s: write %s", number, number)
+				isText = true
 			}
 		}
 	}
 	numericType := dataType != driver.Bool && dataType != driver.String
-	isNumber := parseErr == nil && numericType
-	if rule == "" && isNumber {
+	isNumber := parseErr == nil && driver.Finite(value) && numericType
+	// A declared range comes before that of the data type, because the user sees it.
+	if isNumber && !isText {
 		for _, limit := range r.Limits {
 			if limit.In(scaling).Excludes(text) {
 				rule = fmt.Sprintf("must be in the range of %s: %s", limit.Owner, limit.Range)

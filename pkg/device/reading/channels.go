@@ -104,13 +104,16 @@ func pointOf(declared plantconfig.Channels, info driver.ChannelInfo) (Point, *Re
 		return Point{}, &Result{Status: driver.StatusBadNotReadable, Message: "the channel is write-only"}
 	case info.Problem != "":
 		return Point{}, &Result{Status: driver.StatusOf(&driver.Error{Reason: info.Problem, Responded: true}), Message: info.Message}
+	case !info.Declared && info.Dimensions() != nil:
+		first := info.Element(driver.FirstIndex(info.Dimensions()))
+		return Point{}, &Result{
+			Status:  driver.StatusBadConfigurationError,
+			Message: "the channel is an array, but a tag has one value: use an element, such as " + first,
+		}
 	}
 	tag := plantconfig.Tag{Channel: info.Name}
 	if !info.Declared {
 		tag = plantconfig.Tag{Address: info.Address, DataType: v1alpha1.DataType(info.DataType)}
-		if info.Count > 1 {
-			tag.Count = new(int32(info.Count))
-		}
 	}
 	resolved, problem := declared.Resolve(&tag)
 	if problem != nil {

@@ -249,11 +249,11 @@ func (disc *discovery) addChannels(address string, typ uint16, dimensions []uint
 	switch {
 	case t == nil || depth >= maxDepth:
 		// The definition is unavailable or nested too deeply, so list the structure itself instead of its members.
-		info.DeviceType = fmt.Sprintf("structure %d", typ&typeTemplate)
+		info.DeviceType = typeOfArray(fmt.Sprintf("structure %d", typ&typeTemplate), dimensions)
 		return disc.add(info)
 	case t.isString:
 		info.DataType = driver.String
-		info.DeviceType = t.name
+		info.DeviceType = typeOfArray(t.name, dimensions)
 		return disc.add(info)
 	case t.visiting:
 		// A structure cannot contain itself, so the definition is invalid.
@@ -267,7 +267,7 @@ func (disc *discovery) addElementary(info driver.ChannelInfo, typ uint16, dimens
 	r := reading{code: typ & typeCode}
 	e, _ := elementaryOf(r.code)
 	info.DataType = e.dataType
-	info.DeviceType = r.typeName()
+	info.DeviceType = typeOfArray(r.typeName(), dimensions)
 	if r.isText() {
 		info.DataType = driver.String
 	}
@@ -275,6 +275,14 @@ func (disc *discovery) addElementary(info driver.ChannelInfo, typ uint16, dimens
 		return disc.addWords(info)
 	}
 	return disc.add(info)
+}
+
+// typeOfArray returns the type of a channel. An array with one element is listed as that element.
+func typeOfArray(elementType string, dimensions []uint32) string {
+	if elementCount(dimensions) == 1 {
+		return elementType
+	}
+	return driver.ArrayType(elementType, dimensions)
 }
 
 // addMembers lists the members of a structure, or of each element of an array of structures.
@@ -328,8 +336,12 @@ func (disc *discovery) addWords(c driver.ChannelInfo) error {
 
 // add lists a channel, or completes the declared channel with the same address.
 func (disc *discovery) add(c driver.ChannelInfo) error {
-	// For an array, c.Address is Levels[0] and c.Name is Levels. The user may have declared either.
-	for _, address := range []string{c.Address, c.Name} {
+	// For an array, c.Name is Levels and c.Address is Levels[0]. A channel that is declared at Levels[0] is only that element.
+	addresses := []string{c.Address, c.Name}
+	if c.Count > 1 {
+		addresses = []string{c.Name}
+	}
+	for _, address := range addresses {
 		if i, ok := disc.declared[strings.ToLower(address)]; ok {
 			declared := &disc.list.Items[i]
 			// Use only the first match. If the listed type is the declared one, verify need not read the channel.

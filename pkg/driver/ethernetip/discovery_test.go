@@ -49,7 +49,7 @@ func TestChannelsListsTags(t *testing.T) {
 		for _, c := range []driver.ChannelInfo{
 			{Name: "Level", Address: "Level", DataType: driver.Float32, DeviceType: "REAL", Count: 1, Access: driver.AccessReadWrite},
 			{Name: "Counts", Address: "Counts[0]", DataType: driver.Int32, DeviceType: "DINT", Count: 10, Access: driver.AccessReadWrite},
-			{Name: "Grid", Address: "Grid[0,0]", DataType: driver.Int16, DeviceType: "INT", Count: 6, Access: driver.AccessReadWrite},
+			{Name: "Grid", Address: "Grid[0,0]", DataType: driver.Int16, DeviceType: "INT[2,3]", Count: 6, Access: driver.AccessReadWrite},
 			{
 				Name:       "Mixer.Running",
 				Address:    "Mixer.Running",
@@ -137,15 +137,7 @@ func TestDeclaredChannelsComeFirst(t *testing.T) {
 				Access:     driver.AccessReadWrite,
 				Declared:   true,
 			},
-			{
-				Name:       "count 0",
-				Address:    "counts[0]",
-				DataType:   driver.Int64,
-				DeviceType: "DINT",
-				Count:      10,
-				Access:     driver.AccessReadWrite,
-				Declared:   true,
-			},
+			{Name: "count 0", Address: "counts[0]", DataType: driver.Int64, DeviceType: "DINT", Count: 1, Declared: true},
 			{Name: "count 3", Address: "Counts[3]", DeviceType: "DINT", Count: 1, Declared: true},
 			{Name: "bit", Address: "Flags[1].3", DeviceType: "DWORD", Count: 1, Declared: true},
 			{
@@ -180,7 +172,7 @@ func TestDeclaredChannelsComeFirst(t *testing.T) {
 		}
 		got := names(list)
 		assert.NotContains(t, got[7:], "Level")
-		assert.NotContains(t, got[7:], "Counts")
+		assert.Contains(t, got[7:], "Counts", "a declared element hides its array")
 		assert.NotContains(t, got[7:], "Program:Main.Step")
 	})
 }

@@ -34,6 +34,7 @@ func describe(ctx context.Context, b *browser, all []variable) ([]driver.Channel
 	items := make([]driver.ChannelInfo, len(all))
 	// The sizes of arrays need a second request. dimensions[n] is the attribute with the size of items[arrays[n]].
 	var arrays []int
+	var ranks []int32
 	var dimensions []attribute
 	for i := range all {
 		item := &items[i]
@@ -62,6 +63,7 @@ func describe(ctx context.Context, b *browser, all []variable) ([]driver.Channel
 			item.Count = 1
 		} else if ok && rank >= 0 {
 			arrays = append(arrays, i)
+			ranks = append(ranks, rank)
 			dimensions = append(dimensions, attribute{node: all[i].node, id: ua.AttributeIDArrayDimensions})
 		}
 		if level, ok := access.value.(byte); ok {
@@ -73,7 +75,11 @@ func describe(ctx context.Context, b *browser, all []variable) ([]driver.Channel
 		return nil, err
 	}
 	for i, s := range samples {
-		items[arrays[i]].Count = elements(s)
+		item := &items[arrays[i]]
+		item.Count = elements(s)
+		if item.DeviceType != "" {
+			item.DeviceType = driver.ArrayType(item.DeviceType, lengths(s, ranks[i]))
+		}
 	}
 	return items, b.units(ctx, all, items)
 }
@@ -95,6 +101,17 @@ func elements(dimensions sample) int {
 		}
 	}
 	return int(product)
+}
+
+// lengths returns an array's dimensions, with 0 for an unknown length. The rank 0 allows any number of dimensions.
+func lengths(dimensions sample, rank int32) []uint32 {
+	const maxRank = 8
+	sizes, _ := dimensions.value.([]any)
+	out := make([]uint32, min(max(int(rank), len(sizes), 1), maxRank))
+	for i := range min(len(sizes), len(out)) {
+		out[i], _ = sizes[i].(uint32)
+	}
+	return out
 }
 
 // dataType is a server's data type with the matching channel type.

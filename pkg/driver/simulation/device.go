@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"hash/fnv"
 	"math"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -207,12 +209,27 @@ func (d *device) find(channel driver.Channel) (driver.Channel, *driver.Error) {
 	}
 	declared, ok := d.channels[channel.Address]
 	if !ok {
+		declared, ok = d.element(channel.Address)
+	}
+	if !ok {
 		return channel, refusal(channel, "the device has no channel at address %q", channel.Address)
 	}
 	if channel.DataType != "" && channel.DataType != declared.DataType {
 		return channel, refusal(channel, "%q is a %s, not %s", channel.Address, declared.DataType, channel.DataType)
 	}
 	return declared, nil
+}
+
+// element returns the element of a declared array at an address such as "levels[3]".
+func (d *device) element(address string) (driver.Channel, bool) {
+	array, index, _ := strings.CutLast(address, "[")
+	digits, closed := strings.CutSuffix(index, "]")
+	n, err := strconv.ParseUint(digits, 10, 16)
+	channel := d.channels[array]
+	exists := closed && err == nil && int(n) < channel.Count
+	channel.Address = address
+	channel.Count = 1
+	return channel, exists
 }
 
 // value returns the value of the channel's curve at a time.

@@ -20,6 +20,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
@@ -238,6 +239,10 @@ func channel(module *physical.IOModule, info driver.ChannelInfo) physical.Module
 		Source:          sourceOf(module, info),
 		Problem:         sanitize(string(info.Problem)),
 		Message:         sanitize(info.Message),
+	}
+	if info.DataType == driver.String && protocol.Of(&module.Spec).Memory != nil {
+		// Over Modbus and S7, the declared count is the size of one string.
+		out.Count = 1
 	}
 	if info.Range != nil {
 		out.Range = &physical.ValueRange{Low: &info.Range.Low, High: &info.Range.High}

@@ -108,23 +108,16 @@ type Action struct {
 		Filter string `json:"filter,omitempty"`
 		Values bool   `json:"values,omitempty"`
 	} `json:"channels,omitempty"`
-	// Add creates the IOModule of a device that a scan has found, or returns its manifest.
-	Add *struct {
-		Scan   string `json:"scan"`
-		Device string `json:"device"`
-		Create bool   `json:"create"`
-	} `json:"add,omitempty"`
+	// Add creates the IOModule of a device that a scan has found. DeviceManifest returns its manifest.
+	Add            *ScannedDevice `json:"add,omitempty"`
+	DeviceManifest *ScannedDevice `json:"deviceManifest,omitempty"`
 	// Trends returns the last hour of tags, by MODULE/TAG.
 	Trends *struct {
 		Unit string   `json:"unit"`
 		Tags []string `json:"tags"`
 	} `json:"trends,omitempty"`
-	// Manifest returns a ControlModule with a tag for each channel that matches the filter.
-	Manifest *struct {
-		Module string `json:"module"`
-		Filter string `json:"filter,omitempty"`
-		Unit   string `json:"unit"`
-	} `json:"manifest,omitempty"`
+	// Manifest returns a ControlModule with tags for the selected channels.
+	Manifest *TagSelection `json:"manifest,omitempty"`
 }
 
 // stops reports whether the action is HOLD, STOP or ABORT.
@@ -132,7 +125,7 @@ func (a *Action) stops() bool { return a.Command != nil && a.Command.Name.Stops(
 
 // reads reports whether the action only gets something to show.
 func (a *Action) reads() bool {
-	readsDevice := a.Channels != nil || a.Manifest != nil
+	readsDevice := a.Channels != nil || a.Manifest != nil || a.DeviceManifest != nil
 	return readsDevice || a.Trends != nil || a.Recall != nil
 }
 
@@ -269,11 +262,13 @@ func (a *Action) run(ctx context.Context, timers frontend.Timers, t frontend.Tar
 	case a.Channels != nil:
 		return listChannels(ctx, t, a.Channels.Module, a.Channels.Filter, a.Channels.Values)
 	case a.Add != nil:
-		return add(ctx, frontend.Addition{Target: t, Scan: a.Add.Scan, Devices: []string{a.Add.Device}}, a.Add.Create)
+		return nil, add(ctx, a.Add.addition(t))
+	case a.DeviceManifest != nil:
+		return deviceManifest(ctx, a.DeviceManifest.addition(t))
 	case a.Trends != nil:
 		return readTrends(ctx, t, a.Trends.Unit, a.Trends.Tags)
 	case a.Manifest != nil:
-		return controlModule(ctx, t, a.Manifest.Module, a.Manifest.Filter, a.Manifest.Unit)
+		return tagManifest(ctx, t, *a.Manifest)
 	default:
 		return nil, frontend.NewError("the page is newer than the console", "Reload the page.")
 	}

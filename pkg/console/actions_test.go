@@ -218,16 +218,20 @@ func TestPageAddsOneFoundDevice(t *testing.T) {
 		}
 		return names
 	}
-	text, err := add(t.Context(), found("192.0.2.7:502/3"), false)
+	manifest, err := deviceManifest(t.Context(), found("192.0.2.7:502/3"))
 	require.NoError(t, err)
+	assert.Equal(t, "IOModule modbus-192-0-2-7-3 is new.", manifest.Notes[0])
+	text := manifest.Text
 	assert.Contains(t, text, "kind: IOModule")
 	assert.Contains(t, text, "unitID: 3")
 	assert.NotContains(t, text, "status")
 	assert.Empty(t, created())
-	_, err = add(t.Context(), found("192.0.2.7:502/3"), true)
-	require.NoError(t, err)
-	_, err = add(t.Context(), found("192.0.2.70:502/1"), true)
-	assert.Error(t, err, "a device with an IOModule was added")
+	require.NoError(t, add(t.Context(), found("192.0.2.7:502/3")))
+	assert.Error(t, add(t.Context(), found("192.0.2.70:502/1")), "a device with an IOModule was added")
+	// The scan does not name the new IOModule yet.
+	assert.ErrorContains(t, add(t.Context(), found("192.0.2.7:502/3")), "is IOModule modbus-192-0-2-7-3 already")
+	_, err = deviceManifest(t.Context(), found("192.0.2.7:502/3"))
+	assert.Error(t, err)
 	assert.Equal(t, []string{"modbus-192-0-2-7-3"}, created())
 }
 

@@ -15,6 +15,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 )
 
+const addAgain = "Run the command again. It adds only devices without an IOModule."
+
 // Addition creates IOModules for devices that a scan has found.
 type Addition struct {
 	Target
@@ -35,6 +37,11 @@ func (a Addition) Plan(ctx context.Context) ([]runtime.Object, error) {
 			Cause:   err,
 		}
 	}
+	existing, err := a.Client.PhysicalV1alpha1().IOModules(a.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, a.explain(err)
+	}
+	names := assignModules(scan.Status.Devices, existing.Items)
 	devices, err := a.choose(scan)
 	if err != nil {
 		return nil, err
@@ -43,24 +50,40 @@ func (a Addition) Plan(ctx context.Context) ([]runtime.Object, error) {
 	for i := range devices {
 		devices[i].Profile = cmp.Or(a.Profile, devices[i].Profile)
 	}
-	existing, err := a.Client.PhysicalV1alpha1().IOModules(a.Namespace).List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return nil, a.explain(err)
-	}
-	usedNames := map[string]bool{}
-	for i := range existing.Items {
-		usedNames[existing.Items[i].Name] = true
-	}
 	objects, err := a.missingProfiles(ctx, devices)
 	if err != nil {
 		return nil, err
 	}
 	for i := range devices {
-		module := moduleOf(&devices[i], scan, usedNames)
-		usedNames[module.Name] = true
-		objects = append(objects, module)
+		objects = append(objects, moduleOf(&devices[i], scan, names[deviceKey(&devices[i])]))
 	}
 	return objects, nil
+}
+
+func deviceKey(device *physical.FoundDevice) string {
+	return protocol.DeviceKey(new(protocol.SpecFor(device)))
+}
+
+// assignModules sets the existing IOModule of each device, because a scan reports a new one only later. It returns a free name for each
+// other device, by deviceKey. The names do not depend on which devices the user adds. So two manifests never have the same name, and of
+// two simultaneous requests for one device, only one can create its IOModule.
+func assignModules(devices []physical.FoundDevice, existing []physical.IOModule) map[string]string {
+	modules := map[string]string{}
+	usedNames := map[string]bool{}
+	for i := range existing {
+		modules[protocol.DeviceKey(&existing[i].Spec)] = existing[i].Name
+		usedNames[existing[i].Name] = true
+	}
+	names := map[string]string{}
+	for i := range devices {
+		device := &devices[i]
+		key := deviceKey(device)
+		if device.IOModule = cmp.Or(device.IOModule, modules[key]); device.IOModule == "" {
+			names[key] = moduleName(device, usedNames)
+			usedNames[names[key]] = true
+		}
+	}
+	return names
 }
 
 // Create creates an object of the plan.
@@ -68,8 +91,14 @@ func (a Addition) Create(ctx context.Context, object runtime.Object) (err error)
 	switch object := object.(type) {
 	case *physical.DeviceProfile:
 		_, err = a.Client.PhysicalV1alpha1().DeviceProfiles(a.Namespace).Create(ctx, object, metav1.CreateOptions{})
+		if apierrors.IsAlreadyExists(err) {
+			return nil // Another user has just added a device of the same model.
+		}
 	case *physical.IOModule:
 		_, err = a.Client.PhysicalV1alpha1().IOModules(a.Namespace).Create(ctx, object, metav1.CreateOptions{})
+		if apierrors.IsAlreadyExists(err) {
+			return NewError("another request has just created IOModule "+object.Name, addAgain)
+		}
 	}
 	if err != nil {
 		failed := a.explain(err)
@@ -185,18 +214,18 @@ func isAt(device *physical.FoundDevice, address string) bool {
 }
 
 func (a Addition) explain(err error) *Error {
-	advice := "Run the command again. It adds only devices without an IOModule."
+	advice := addAgain
 	if apierrors.IsForbidden(err) {
 		advice = "Adding devices needs list and create on iomodules and deviceprofiles, as in fieldplane-view and fieldplane-edit."
 	}
 	return &Error{Problem: "cannot add the device: " + Clean(err.Error()), Advice: advice, Cause: err}
 }
 
-// moduleOf returns the IOModule for a found device. usedNames has the names that it must not have.
-func moduleOf(device *physical.FoundDevice, scan *physical.DeviceScan, usedNames map[string]bool) *physical.IOModule {
+// moduleOf returns the IOModule for a found device.
+func moduleOf(device *physical.FoundDevice, scan *physical.DeviceScan, name string) *physical.IOModule {
 	module := &physical.IOModule{
 		TypeMeta:   TypeMeta("IOModule"),
-		ObjectMeta: metav1.ObjectMeta{Namespace: scan.Namespace, Name: moduleName(device, usedNames)},
+		ObjectMeta: metav1.ObjectMeta{Namespace: scan.Namespace, Name: name},
 		Spec:       protocol.SpecFor(device),
 	}
 	spec := &module.Spec
@@ -218,9 +247,9 @@ func moduleName(device *physical.FoundDevice, usedNames map[string]bool) string 
 		product = device.Identity.Product
 	}
 	host, _, _ := strings.Cut(FoundName(device), ":")
-	base := lowercaseName(product)
+	base := singleHyphens(ObjectName(product))
 	base = strings.Trim(base[:min(len(base), maxProduct)], "-")
-	base = cmp.Or(base, string(device.Protocol)) + "-" + lowercaseName(host)
+	base = cmp.Or(base, string(device.Protocol)) + "-" + singleHyphens(ObjectName(host))
 	if device.UnitID != nil && *device.UnitID != 1 {
 		base += fmt.Sprintf("-%d", *device.UnitID)
 	}
@@ -231,12 +260,6 @@ func moduleName(device *physical.FoundDevice, usedNames map[string]bool) string 
 	return name
 }
 
-// lowercaseName replaces the characters that names of objects do not have.
-func lowercaseName(text string) string {
-	words := strings.FieldsFunc(strings.ToLower(text), func(r rune) bool {
-		letter := 'a' <= r && r <= 'z'
-		digit := '0' <= r && r <= '9'
-		return !letter && !digit
-	})
-	return strings.Join(words, "-")
+func singleHyphens(name string) string {
+	return strings.Join(strings.FieldsFunc(name, func(r rune) bool { return r == '-' }), "-")
 }

@@ -9,6 +9,9 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
+// GitNotChecked is the limit of each check that a manifest replaces nothing.
+const GitNotChecked = "The names were checked in the cluster, not in Git."
+
 // TypeMeta returns the type of a kind of the group physical.
 func TypeMeta(kind string) metav1.TypeMeta {
 	return metav1.TypeMeta{APIVersion: physical.SchemeGroupVersion.String(), Kind: kind}

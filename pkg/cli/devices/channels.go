@@ -1,11 +1,9 @@
 package devices
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
-	"strconv"
 
 	"github.com/spf13/cobra"
 	"k8s.io/utils/ptr"
@@ -24,10 +22,13 @@ Use the address in the tags of a ControlModule. PROBLEM shows the reason if the 
 With --values, the device's probe reads the values once, scaled as in the tags of a Unit. No Unit is needed. It reads at most 200
 channels: select them with --filter. With -w, it reads them again every 2 seconds until Ctrl-C.
 
-With -o controlmodule, print a ControlModule with a read-only tag for each channel. Apply it to make the values tags of a Unit. If the
-Unit does not exist yet, the command prints it too. --safe-value makes a tag writable and sets its safe value.
-HOLD writes the values in the order of the flags. The ControlModule gets the name of the IOModule, or NAME-2 if an existing one would lose
-a setting.`
+With -o controlmodule, print a ControlModule with a read-only tag for each channel, and for each element of an array. Apply it to make
+the values tags of a Unit. If the Unit does not exist yet, the command prints it too. --safe-value makes a tag writable and sets its safe
+value. HOLD writes the values in the order of the flags.
+
+Without --name, a ControlModule for all channels gets the name of the IOModule. With --filter or --channel, the name has a suffix that
+differs for other channels and for another Unit. If an existing ControlModule would lose a setting, the default is NAME-2, and --name is
+refused.`
 
 const channelsExample = `  # List the channels of a device
   kubectl fieldplane device channels mixer
@@ -44,6 +45,9 @@ const channelsExample = `  # List the channels of a device
   # Make all channels tags of Unit mixing, which sets the speed to 0 when it is held
   kubectl fieldplane device channels mixer -o controlmodule --unit mixing --safe-value speed=0 | kubectl apply -f -
 
+  # Write a manifest for Git, with one channel and ten elements of an array
+  kubectl fieldplane device channels mixer -o controlmodule --unit mixing --name counts --channel speed --channel 'Rejects[0-9]'
+
   # Print only the addresses
   kubectl fieldplane device channels mixer -o address`
 
@@ -58,6 +62,10 @@ type channelsCommand struct {
 	watching bool
 	output   terminal.Output
 	unit     string
+	omitUnit bool
+	name     string
+	// channels are names or addresses, optionally with elements, such as "Rejects[0-9]".
+	channels []string
 	// safeValues are texts such as "speed=0".
 	safeValues []string
 	noHeaders  bool
@@ -76,11 +84,12 @@ func newChannelsCommand(env connection.Environment) *cobra.Command {
 			if command.module, err = parseModule(cmd, args); err != nil {
 				return err
 			}
+			for _, flag := range []string{"unit", "omit-unit", "name", "channel", "safe-value"} {
+				if given := cmd.Flag(flag); given.Value.String() != given.DefValue && command.output.Format != "controlmodule" {
+					return frontend.NewError("--"+flag+" is only for -o controlmodule", "Add -o controlmodule, or remove --"+flag+".")
+				}
+			}
 			switch {
-			case command.unit != "" && command.output.Format != "controlmodule":
-				return frontend.NewError("--unit is only for -o controlmodule", "Add -o controlmodule, or remove --unit.")
-			case len(command.safeValues) > 0 && command.output.Format != "controlmodule":
-				return frontend.NewError("--safe-value is only for -o controlmodule", "Add -o controlmodule, or remove --safe-value.")
 			case command.watching && !command.values:
 				return frontend.NewError("-w is only for values", "Add --values, or remove -w.")
 			case command.watching && !command.output.IsTable():
@@ -102,6 +111,10 @@ func newChannelsCommand(env connection.Environment) *cobra.Command {
 	cmd.Flags().BoolVarP(&command.watching, "watch", "w", false, "With --values: watch the values until Ctrl-C")
 	command.output.AddFlag(cmd, "wide", "address", "controlmodule")
 	cmd.Flags().StringVar(&command.unit, "unit", "", "With -o controlmodule: Unit of the tags")
+	cmd.Flags().BoolVar(&command.omitUnit, "omit-unit", false, "With -o controlmodule: leave out a new Unit that is in another file")
+	cmd.Flags().StringVar(&command.name, "name", "", "With -o controlmodule: name of the ControlModule")
+	cmd.Flags().StringArrayVar(&command.channels, "channel", nil,
+		"With -o controlmodule: only this channel, or elements such as 'Rejects[0-9]' or 'Grid[1,0-2]'; repeat for each")
 	cmd.Flags().StringArrayVar(&command.safeValues, "safe-value", nil,
 		"With -o controlmodule: CHANNEL=VALUE that HOLD writes; repeat for each output")
 	cmd.Flags().BoolVar(&command.noHeaders, "no-headers", false, "Do not print headers")
@@ -162,10 +175,7 @@ func (c channelsCommand) table(channels []v1alpha1.ModuleChannel) *terminal.Tabl
 	header = append(header, terminal.WideColumns("RANGE", "DEVICE TYPE", "SOURCE", "DESCRIPTION", "MESSAGE")...)
 	table := &terminal.Table{Header: header, Wide: c.output.Wide()}
 	for _, channel := range channels {
-		kind := cmp.Or(string(channel.DataType), channel.DeviceType)
-		if channel.Count > 1 {
-			kind += "[" + strconv.Itoa(int(channel.Count)) + "]"
-		}
+		kind := frontend.ChannelType(channel)
 		row := terminal.Cells(channel.Name, kind, string(channel.Access), channel.EngineeringUnit, channel.Address, channel.Problem)
 		if c.values {
 			row = terminal.Cells(channel.Name, table.Value(channel.Value, channel.Text), channel.EngineeringUnit, "", channel.Status,

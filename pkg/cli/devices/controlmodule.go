@@ -1,42 +1,33 @@
 package devices
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
-
-	"k8s.io/apimachinery/pkg/api/equality"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
-// printControlModule prints a ControlModule with a tag for each channel that a tag can read or that has a safe value. It also prints the
-// Unit, unless that exists.
+// printControlModule prints a ControlModule with tags for the selected channels. It also prints the Unit, unless that exists.
 func (c channelsCommand) printControlModule(ctx context.Context, all *v1alpha1.IOModuleChannels) error {
-	tags, skipped, err := c.tagsOf(all.Items)
+	picks, err := c.picks(all.Items)
 	if err != nil {
 		return err
 	}
-	controlModule, err := frontend.NewControlModule(c.Namespace, c.module, c.unit, tags, len(all.Items))
+	manifest, err := frontend.TagRequest{
+		Target: c.Target, Module: c.module, Picks: picks, Unit: c.unit, OmitUnit: c.omitUnit,
+		Name: c.name, WholeDevice: strings.Trim(c.filter, "*") == "" && len(c.channels) == 0, MayExtend: true,
+	}.Plan(ctx)
 	if err != nil {
 		return err
 	}
-	if controlModule.Name, err = c.nameFor(ctx, controlModule); err != nil {
+	if err := printManifests(c.Out, c.output, manifest.Objects...); err != nil {
 		return err
 	}
-	if err := printManifests(c.Out, c.output, append(c.missingUnit(ctx), controlModule)...); err != nil {
-		return err
-	}
-	if controlModule.Name != c.module {
-		fmt.Fprintf(c.ErrOut, "ControlModule %s exists and keeps its tags, so this one is %s.\n", c.module, controlModule.Name)
-	}
-	if len(skipped) > 0 {
-		fmt.Fprintf(c.ErrOut, "Without a tag, because they are refused, write-only or not single values: %s\n", strings.Join(skipped, ", "))
+	for _, note := range manifest.Notes {
+		fmt.Fprintln(c.ErrOut, note)
 	}
 	if len(c.safeValues) == 0 {
 		fmt.Fprintln(c.ErrOut, "All tags are read-only, so HOLD writes nothing. For each output, add --safe-value CHANNEL=VALUE.")
@@ -44,110 +35,107 @@ func (c channelsCommand) printControlModule(ctx context.Context, all *v1alpha1.I
 	return nil
 }
 
-// nameFor returns the name for a new ControlModule. It is that of the IOModule, unless an existing ControlModule would lose something.
-func (c channelsCommand) nameFor(ctx context.Context, printed *v1alpha1.ControlModule) (string, error) {
-	existing, err := c.Client.PhysicalV1alpha1().ControlModules(c.Namespace).Get(ctx, c.module, metav1.GetOptions{})
-	switch {
-	case err != nil:
-	case extends(printed, existing):
-		return c.module, nil
-	case c.unit != "" && len(c.safeValues) > 0:
-		// A second ControlModule could give an output two safe values.
-		return "", frontend.NewError(
-			fmt.Sprintf("the manifest would remove settings of ControlModule %s of Unit %s", existing.Name, existing.Spec.UnitRef.Name),
-			"Repeat each --safe-value, or edit that ControlModule. For a second one, leave out --unit, and set the Unit in the manifest.")
-	}
-	return frontend.UnusedName(ctx, c.Target, c.module)
-}
-
-// extends reports whether a ControlModule has all settings of an existing one, apart from the safe values that it sets.
-func extends(printed, existing *v1alpha1.ControlModule) bool {
-	printed, existing = printed.DeepCopy(), existing.DeepCopy()
-	v1alpha1.SetObjectDefaults_ControlModule(printed)
-	v1alpha1.SetObjectDefaults_ControlModule(existing)
-	for _, previous := range existing.Spec.Tags {
-		keeps := func(tag v1alpha1.Tag) bool {
-			previous := previous
-			if tag.SafeValue != nil {
-				previous.SafeValue, previous.Access, previous.DataType = tag.SafeValue, tag.Access, cmp.Or(previous.DataType, tag.DataType)
-			}
-			return equality.Semantic.DeepEqual(tag, previous)
-		}
-		if !slices.ContainsFunc(printed.Spec.Tags, keeps) {
-			return false
-		}
-	}
-	existing.Spec.Tags = printed.Spec.Tags
-	return equality.Semantic.DeepEqual(printed.Spec, existing.Spec)
-}
-
-// missingUnit returns the Unit of the tags if it does not exist.
-func (c channelsCommand) missingUnit(ctx context.Context) []runtime.Object {
-	if c.unit == "" {
-		fmt.Fprintln(c.ErrOut, "Before you apply it, set spec.unitRef.name to the Unit, or add --unit UNIT.")
-		return nil
-	}
-	missing, err := frontend.MissingUnit(ctx, c.Target, c.unit)
-	if err != nil {
-		fmt.Fprintf(c.ErrOut, "The Unit is not printed, because it may exist: %s\n", frontend.Clean(err.Error()))
-	}
-	return missing
-}
-
-// tagsOf returns the tags for channels, and the names of channels without one. The outputs come first, in the order of the safe values,
-// because HOLD writes them in the declared order.
-func (c channelsCommand) tagsOf(channels []v1alpha1.ModuleChannel) (tags []v1alpha1.Tag, skipped []string, err error) {
-	outputs := map[string]bool{}
+// picks returns the outputs in the order of their flags, and then the channels that --channel names, or all others.
+func (c channelsCommand) picks(channels []v1alpha1.ModuleChannel) (picks []frontend.Pick, err error) {
+	isOutput := map[[2]string]bool{}
 	for _, text := range c.safeValues {
-		tag, err := c.outputOf(channels, text)
+		output, err := c.outputOf(channels, text)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
-		if outputs[tag.Name] {
-			return nil, nil, frontend.NewError(frontend.Clean(tag.Name)+" has two safe values", "Remove one --safe-value.")
-		}
-		outputs[tag.Name] = true
-		tags = append(tags, tag)
+		picks = append(picks, output)
+		// The other elements of an array still get read-only tags, if it can be read.
+		channel := output.Channel
+		isOutput[[2]string{channel.Name, channel.Address}] = output.Elements == "" || channel.Access == v1alpha1.AccessWrite
 	}
-	for _, channel := range channels {
-		switch {
-		case outputs[channel.Name]:
-		case frontend.IsReadable(channel):
-			tags = append(tags, frontend.TagOf(c.module, channel))
-		default:
-			skipped = append(skipped, frontend.Clean(channel.Name))
+	var others []frontend.Pick
+	for _, text := range c.channels {
+		found := find(channels, text)
+		if len(found) == 0 {
+			return nil, c.refuse("--channel", text, c.noSuchChannel())
+		}
+		others = append(others, found...)
+	}
+	if len(c.channels) == 0 {
+		for _, channel := range channels {
+			others = append(others, frontend.Pick{Channel: channel})
 		}
 	}
-	return tags, skipped, nil
+	for _, pick := range others {
+		if !isOutput[[2]string{pick.Channel.Name, pick.Channel.Address}] {
+			picks = append(picks, pick)
+		}
+	}
+	return picks, nil
 }
 
-// outputOf returns the writable tag for a text such as "speed=0". The server checks the value.
-func (c channelsCommand) outputOf(channels []v1alpha1.ModuleChannel, text string) (v1alpha1.Tag, error) {
-	refuse := func(problem, advice string) (v1alpha1.Tag, error) {
-		return v1alpha1.Tag{}, frontend.NewError(fmt.Sprintf("--safe-value %s: %s", frontend.Clean(text), problem), advice)
+// find returns the channels with a name, or else with an address. A text such as "Rejects[0-9]" selects elements.
+func find(channels []v1alpha1.ModuleChannel, text string) []frontend.Pick {
+	matching := func(wanted, elements string) (named []frontend.Pick) {
+		var addressed []frontend.Pick
+		for _, channel := range channels {
+			pick := frontend.Pick{Channel: channel, Elements: elements}
+			if channel.Name == wanted {
+				named = append(named, pick)
+			} else if channel.Address == wanted && (elements != "" || !isFirstElement(channel)) {
+				addressed = append(addressed, pick)
+			}
+		}
+		if len(named) == 0 {
+			return addressed
+		}
+		return named
 	}
-	list := "List the channels with: kubectl fieldplane device channels " + frontend.Clean(c.module) + " -o wide"
+	found := matching(text, "")
+	if array, elements, ok := strings.CutLast(text, "["); len(found) == 0 && ok && strings.HasSuffix(elements, "]") {
+		return matching(array, strings.TrimSuffix(elements, "]"))
+	}
+	return found
+}
+
+// isFirstElement reports whether an array is listed with the address of its first element. That address must not select the whole array.
+func isFirstElement(channel v1alpha1.ModuleChannel) bool {
+	return frontend.Dimensions(channel) != nil && strings.HasSuffix(channel.Address, "0]")
+}
+
+// outputOf returns the output for a text such as "speed=0". The server checks the value.
+func (c channelsCommand) outputOf(channels []v1alpha1.ModuleChannel, text string) (frontend.Pick, error) {
+	refuse := func(problem string) (frontend.Pick, error) {
+		return frontend.Pick{}, c.refuse("--safe-value", text, problem)
+	}
 	name, value, hasValue := strings.Cut(text, "=")
-	i := slices.IndexFunc(channels, func(channel v1alpha1.ModuleChannel) bool { return channel.Name == name })
+	found := find(channels, name)
 	switch {
 	case !hasValue:
-		return refuse("the value is missing", "Example: --safe-value speed=0")
-	case i < 0 && c.filter != "":
-		return refuse("--filter selects no such channel", list)
-	case i < 0:
-		return refuse("there is no such channel", list)
-	case channels[i].Access == v1alpha1.AccessRead:
-		return refuse("the channel is read-only", list)
-	case !frontend.IsSingleValue(channels[i]):
-		return refuse("the channel cannot be written as one value", list)
+		return frontend.Pick{}, frontend.NewError(fmt.Sprintf("--safe-value %s: the value is missing", frontend.Clean(text)),
+			"Example: --safe-value speed=0")
+	case len(found) == 0:
+		return refuse(c.noSuchChannel())
+	case len(found) > 1:
+		return refuse("several channels have this name: select one with --filter ADDRESS")
 	}
-	channel := channels[i]
-	tag := frontend.TagOf(c.module, channel)
-	tag.Access = cmp.Or(channel.Access, v1alpha1.AccessReadWrite)
-	tag.SafeValue = &value
-	if channel.Source == v1alpha1.ChannelFromDevice {
-		// With the type, the server can check the safe value, and HOLD needs no read.
-		tag.DataType = channel.DataType
+	output := found[0]
+	output.SafeValue = &value
+	switch {
+	case output.Channel.Access == v1alpha1.AccessRead:
+		return refuse("the channel is read-only")
+	case output.Obstacle() != "":
+		return refuse(output.Obstacle())
+	case frontend.Dimensions(output.Channel) != nil && output.Elements == "":
+		return refuse(fmt.Sprintf("the channel is an array: name its elements, such as %s[%s]",
+			frontend.Clean(output.Channel.Name), frontend.AllElements(output.Channel)))
 	}
-	return tag, nil
+	return output, nil
+}
+
+func (c channelsCommand) noSuchChannel() string {
+	if c.filter != "" {
+		return "--filter selects no such channel"
+	}
+	return "there is no such channel"
+}
+
+func (c channelsCommand) refuse(flag, text, problem string) error {
+	return frontend.NewError(fmt.Sprintf("%s %s: %s", flag, frontend.Clean(text), problem),
+		"List the channels with: "+prose.PluginCommand(c.Namespace, "device channels", frontend.Clean(c.module), "-o wide"))
 }

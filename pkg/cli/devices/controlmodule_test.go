@@ -20,7 +20,7 @@ func withDosingChannels(s *plugintest.Session) *plugintest.Session {
 			{Name: "flow", Access: v1alpha1.AccessRead},
 			{Name: "discharge", Access: v1alpha1.AccessWrite},
 			{Name: "pump", Address: "Pump", DataType: v1alpha1.DataTypeBool, Source: v1alpha1.ChannelFromDevice},
-			{Name: "recipe", Count: 5},
+			{Name: "recipe", Count: 2},
 		}}, nil
 	}
 	return s
@@ -84,6 +84,8 @@ func TestOutputsHaveOrderOfSafeValues(t *testing.T) {
 		},
 		{Name: "discharge", IOModuleRef: module, Channel: "discharge", Access: v1alpha1.AccessWrite, SafeValue: new("0")},
 		{Name: "flow", IOModuleRef: module, Channel: "flow"},
+		{Name: "recipe[0]", IOModuleRef: module, Channel: "recipe[0]"},
+		{Name: "recipe[1]", IOModuleRef: module, Channel: "recipe[1]"},
 	}, controlModule.Spec.Tags)
 	assert.NotContains(t, s.ErrOut, "HOLD writes nothing")
 	printTags(t, newSession()).WantOK(t)
@@ -104,4 +106,35 @@ func TestImpossibleSafeValuesAreRefused(t *testing.T) {
 		s.WantRefused(t)
 		assert.Empty(t, s.Out, flags)
 	}
+}
+
+// Req: F-07
+func TestFlagsSelectChannelsAndElements(t *testing.T) {
+	for _, flags := range []string{
+		"--channel flow --channel Pump --channel recipe[0-1] --name counts",
+		"--channel recipe --safe-value recipe[1]=0 --omit-unit",
+	} {
+		printTags(t, newSession(), strings.Fields(flags)...).WantOK(t)
+	}
+	for _, flags := range []string{"--channel pomp", "--channel recipe[2]", "--channel flow[0]", "--channel discharge", "--name Öl"} {
+		s := printTags(t, newSession(), strings.Fields(flags)...)
+		s.WantRefused(t)
+		assert.Empty(t, s.Out, flags)
+	}
+}
+
+// Req: F-07
+func TestFiltersGiveDifferentNames(t *testing.T) {
+	names := map[string]bool{}
+	for _, filter := range []string{"flow", "pump"} {
+		s := newSession(plugintest.Mixer())
+		s.Channels = func(options v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) {
+			return &v1alpha1.IOModuleChannels{Items: []v1alpha1.ModuleChannel{{Name: options.Filter}}}, nil
+		}
+		s.RunUnrecorded("device", "channels", "dosing", "-o", "controlmodule", "--unit", "mixer", "--filter", filter).WantOK(t)
+		var printed v1alpha1.ControlModule
+		require.NoError(t, yaml.UnmarshalStrict([]byte(s.Out), &printed))
+		names[printed.Name] = true
+	}
+	assert.Len(t, names, 2)
 }

@@ -126,7 +126,8 @@ func channelsOfModule(ctx context.Context, env connection.Environment, target fr
 		return channels, nil
 	}
 	for _, channel := range reported.Items {
-		if channel.Source == v1alpha1.ChannelFromDevice && frontend.IsReadable(channel) {
+		isValue := frontend.Pick{Channel: channel}.Obstacle() == "" && frontend.Dimensions(channel) == nil
+		if channel.Source == v1alpha1.ChannelFromDevice && isValue {
 			channels = append(channels, v1alpha1.Channel{
 				Name:            channel.Name,
 				Address:         channel.Address,

@@ -150,15 +150,7 @@ func (c importCommand) run(cmd *cobra.Command, file string) error {
 // nameOfFile returns a valid name for an object: "Meter X_1.csv" gives "meter-x-1".
 func nameOfFile(file string) string {
 	base := strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
-	name := strings.Map(func(r rune) rune {
-		letter := r >= 'a' && r <= 'z'
-		digit := r >= '0' && r <= '9'
-		if letter || digit {
-			return r
-		}
-		return '-'
-	}, strings.ToLower(base))
-	return cmp.Or(strings.Trim(name, "-"), "device")
+	return cmp.Or(frontend.ObjectName(base), "device")
 }
 
 // object returns the DeviceProfile, or the IOModule with --endpoint.

@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
@@ -104,7 +105,11 @@ func TestControlModuleHasTagForEachReadableChannel(t *testing.T) {
 	s.Run(t, "device", "channels", "mixer", "-o", "controlmodule").WantOK(t)
 
 	s.Channels = func(v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) {
-		return &v1alpha1.IOModuleChannels{Items: make([]v1alpha1.ModuleChannel, 1025)}, nil
+		channels := make([]v1alpha1.ModuleChannel, 1025)
+		for i := range channels {
+			channels[i].Name = strconv.Itoa(i)
+		}
+		return &v1alpha1.IOModuleChannels{Items: channels}, nil
 	}
 	s.Run(t, "device", "channels", "mixer", "-o", "controlmodule").WantRefused(t)
 	s.Run(t, "device", "channels", "mixer", "-w").WantRefused(t)

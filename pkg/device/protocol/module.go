@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"fmt"
 	"net"
 	"strings"
 
@@ -48,6 +49,12 @@ func Connection(spec *v1alpha1.IOModuleSpec) (hostPort string, limit int) {
 		return hostPort, 1
 	}
 	return hostPort, int(ptr.Deref(settings.MaxConnections, 0))
+}
+
+// DeviceKey identifies the device of an IOModule, as far as a scan can tell devices apart.
+func DeviceKey(spec *v1alpha1.IOModuleSpec) string {
+	hostPort, _ := Connection(spec)
+	return fmt.Sprintf("%s %s %d", spec.Protocol, hostPort, SettingsOf(spec).UnitID)
 }
 
 // SpecFor returns the specification of a new IOModule for a device.

@@ -65,20 +65,13 @@ export interface Action {
     filter?: string
     values?: boolean
   }
-  add?: {
-    scan: string
-    device: string
-    create: boolean
-  }
+  add?: ScannedDevice
+  deviceManifest?: ScannedDevice
   trends?: {
     unit: string
     tags: string[]
   }
-  manifest?: {
-    module: string
-    filter?: string
-    unit: string
-  }
+  manifest?: TagSelection
 }
 
 //////////
@@ -115,9 +108,34 @@ export interface Approval {
 // source: devices.go
 
 export interface ChannelList {
-  items?: ModuleChannel[]
-  tags: number /* int */
+  items?: ChannelRow[]
   more?: boolean
+  maxTags: number /* int */
+}
+export interface ChannelRow {
+  id: string
+  channel: ModuleChannel
+  type?: string
+  elements?: string
+  tags: number /* int */
+  obstacle?: string
+}
+export interface TagSelection {
+  module: string
+  picks?: { [key: string]: string }
+  filter?: string
+  name?: string
+  unit: string
+  omitUnit?: boolean
+}
+export interface ScannedDevice {
+  scan: string
+  device: string
+}
+export interface Manifest {
+  text: string
+  notes: string[]
+  name: string
 }
 
 //////////

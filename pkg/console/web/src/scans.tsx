@@ -1,11 +1,9 @@
 import { useSignal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
 import { Act } from './buttons'
-import { read } from './connection'
 import { outcomeOf } from './life'
-import { Manifest } from './manifest'
+import { Manifest, useManifest } from './manifest'
 import type { FoundDevice, ScanRow } from './model'
-import { Task } from './parts'
 import { to } from './route'
 import { clock } from './text'
 
@@ -35,11 +33,13 @@ export function Scans({ scans, site }: { scans: ScanRow[]; site: string }) {
 }
 
 function Device({ scan, device, site }: { scan: ScanRow; device: FoundDevice; site: string }) {
-  const manifest = useSignal('')
+  const open = useSignal(false)
   const created = useSignal(false)
   // The scan names the new IOModule a moment later, and from then on shows whether it exists.
   useEffect(() => void (created.value = false), [device.module])
-  const add = (create: boolean) => ({ add: { scan: scan.name, device: device.name, create } })
+  const found = { scan: scan.name, device: device.name }
+  const shown = open.value && !device.module && !created.value
+  const manifest = useManifest(shown && { deviceManifest: found })
   return (
     <li>
       <span class="name">
@@ -54,20 +54,18 @@ function Device({ scan, device, site }: { scan: ScanRow; device: FoundDevice; si
         <span class="dim">IOModule created</span>
       ) : (
         <span class="line">
-          {manifest.value ? (
-            <button type="button" onClick={() => (manifest.value = '')}>
-              Close the manifest
-            </button>
-          ) : (
-            <Task label={`Show the manifest for ${device.name}`} run={() => read<string>(add(false)).then(text => (manifest.value = text))}>
-              Manifest
-            </Task>
-          )}
+          <button
+            type="button"
+            aria-label={`${shown ? 'Close' : 'Show'} the manifest for ${device.name}`}
+            onClick={() => (open.value = !shown)}
+          >
+            {shown ? 'Close the manifest' : 'Manifest'}
+          </button>
           {scan.mayAdd && (
             <Act
               label={`Add ${device.name}`}
               title={`Add ${device.name}`}
-              action={add(true)}
+              action={{ add: found }}
               sent={life => life.replied.then(() => (created.value = outcomeOf(life) === 'done'))}
             >
               Add
@@ -75,7 +73,7 @@ function Device({ scan, device, site }: { scan: ScanRow; device: FoundDevice; si
           )}
         </span>
       )}
-      {manifest.value && !device.module && <Manifest text={manifest.value} label={`Manifest for ${device.name}`} />}
+      {shown && <Manifest of={manifest} label={`Manifest for ${device.name}`} />}
     </li>
   )
 }

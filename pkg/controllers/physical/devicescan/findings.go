@@ -1,7 +1,6 @@
 package devicescan
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -20,18 +19,12 @@ type inventory struct {
 func newInventory(profiles []*v1alpha1.DeviceProfile, modules []*v1alpha1.IOModule) inventory {
 	inv := inventory{profiles: protocol.NewProfileMatcher(profiles), modules: map[string]string{}}
 	for _, module := range modules {
-		key := keyOf(&module.Spec)
+		key := protocol.DeviceKey(&module.Spec)
 		if name, ok := inv.modules[key]; !ok || module.Name < name {
 			inv.modules[key] = module.Name
 		}
 	}
 	return inv
-}
-
-// keyOf identifies the device of an IOModule.
-func keyOf(spec *v1alpha1.IOModuleSpec) string {
-	hostPort, _ := protocol.Connection(spec)
-	return fmt.Sprintf("%s %s %d", spec.Protocol, hostPort, protocol.SettingsOf(spec).UnitID)
 }
 
 // describe returns found devices with the profiles that fit and the IOModules that exist now.
@@ -41,7 +34,7 @@ func (inv inventory) describe(devices []v1alpha1.FoundDevice) []v1alpha1.FoundDe
 		device := &described[i]
 		device.Profile = inv.profiles.Match(device)
 		module := protocol.SpecFor(device)
-		device.IOModule = inv.modules[keyOf(&module)]
+		device.IOModule = inv.modules[protocol.DeviceKey(&module)]
 	}
 	return described
 }

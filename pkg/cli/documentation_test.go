@@ -76,6 +76,7 @@ func TestExamplesOfHelpTextsWork(t *testing.T) {
 						Items: []physical.ModuleChannel{
 							{Name: "power", Address: "holding:0", Value: new("7"), Quality: physical.QualityGood},
 							{Name: "speed", Address: "holding:1", Value: new("0"), Quality: physical.QualityGood},
+							{Name: "Rejects", Address: "holding:2[0]", Count: 20},
 						},
 					}, nil
 				}

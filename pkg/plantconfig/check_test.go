@@ -289,3 +289,14 @@ func TestUnreadablePartsOfChannels(t *testing.T) {
 		assert.ErrorContains(t, errs.ToAggregate(), "tag.channel", name)
 	}
 }
+
+// Req: F-02
+func TestRefusedValueNamesDeclaredRange(t *testing.T) {
+	tag := &v1alpha1.Tag{
+		Address: "holding:0", DataType: v1alpha1.DataTypeUint16, Access: v1alpha1.AccessReadWrite,
+		Range: &v1alpha1.ValueRange{Low: new(0.), High: new(80.)},
+	}
+	for _, text := range []string{"-1", "81", "70000"} {
+		assert.ErrorContains(t, Channels{}.CheckValue(tag, text, nil).ToAggregate(), "must be in the range of the tag: 0 to 80", text)
+	}
+}

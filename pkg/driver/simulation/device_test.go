@@ -183,3 +183,13 @@ func TestReadIsConsistent(t *testing.T) {
 	assert.Error(t, err)
 	assert.Nil(t, samples)
 }
+
+// Req: P-13
+func TestArrayHasOnlyItsElements(t *testing.T) {
+	d, err := Open(Config{Channels: []driver.Channel{{Name: "levels", Address: "levels", Count: 2}}})
+	require.NoError(t, err)
+	for address, exists := range map[string]bool{"levels[0]": true, "levels[1]": true, "levels[2]": false, "x[0]": false} {
+		_, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: address})
+		assert.Equal(t, exists, err == nil, address)
+	}
+}

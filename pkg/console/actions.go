@@ -20,12 +20,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-const (
-	// nextUserAfter is how long a stop command may take with a person's credentials before it is sent with those of the station too.
-	nextUserAfter = 4 * time.Second
-	// typedValueReads is the highest number of requests of frontend.CheckTypedValue.
-	typedValueReads = 5
-)
+// nextUserAfter is how long a stop command may take with a person's credentials before it is sent with those of the station too.
+const nextUserAfter = 4 * time.Second
 
 // Action is what a user does on the page. The page sets ID, which returns in the Reply, Uptime, Site, and one other field.
 type Action struct {
@@ -61,6 +57,7 @@ type Action struct {
 	// Recover restarts a Unit if its hold is still the one that the user has seen (Recoverable.Hold).
 	Recover *struct {
 		Unit   string `json:"unit"`
+		ID     string `json:"id,omitempty"`
 		Hold   string `json:"hold"`
 		Reason string `json:"reason,omitempty"`
 	} `json:"recover,omitempty"`
@@ -165,8 +162,6 @@ func (a *Action) runAs(ctx context.Context, timers frontend.Timers, site string,
 		// All users send the same id, so that the server executes the command once.
 		action.Command = new(*a.Command)
 		action.Command.ID = cmp.Or(a.Command.ID, string(uuid.NewUUID()))
-		// A stop that is repeated after a start needs another id. Otherwise the server would only return the first result.
-		a.Command.ID = ""
 	}
 	outcomes := make(chan outcome, len(users))
 	var failed outcome
@@ -208,7 +203,7 @@ func (a *Action) run(ctx context.Context, timers frontend.Timers, t frontend.Tar
 	case a.Command != nil:
 		spec := physical.UnitCommandSpec{
 			Command: a.Command.Name, Reason: strings.TrimSpace(a.Command.Reason), Override: a.Command.Override,
-			BatchID: strings.TrimSpace(a.Command.Batch), ID: cmp.Or(a.Command.ID, string(uuid.NewUUID())),
+			BatchID: strings.TrimSpace(a.Command.Batch), ID: a.Command.ID,
 		}
 		for _, name := range slices.Sorted(maps.Keys(a.Command.Parameters)) {
 			spec.Parameters = append(spec.Parameters, physical.ParameterValue{Name: name, Value: a.Command.Parameters[name]})
@@ -223,7 +218,8 @@ func (a *Action) run(ctx context.Context, timers frontend.Timers, t frontend.Tar
 		return nil, recall(ctx, frontend.Command{Target: t, Unit: a.Recall.Unit, Spec: physical.UnitCommandSpec{ID: a.Recall.ID}})
 	case a.Recover != nil:
 		spec := physical.UnitCommandSpec{
-			Command: physical.CommandRestart, Reason: strings.TrimSpace(a.Recover.Reason), ID: string(uuid.NewUUID()),
+			Command: physical.CommandRestart, Reason: strings.TrimSpace(a.Recover.Reason),
+			ID: cmp.Or(a.Recover.ID, string(uuid.NewUUID())),
 		}
 		return nil, recoverUnit(ctx, frontend.Command{
 			Timers: timers, Target: t, Unit: a.Recover.Unit, Spec: spec, Timeout: frontend.CommandTimeout, ConfirmedHold: a.Recover.Hold,
@@ -231,10 +227,7 @@ func (a *Action) run(ctx context.Context, timers frontend.Timers, t frontend.Tar
 	case a.Write != nil:
 		writes := []physical.TagWrite{{Tag: a.Write.Tag, Value: a.Write.Value}}
 		if !a.Write.Prefilled {
-			// A stalled check must not make the write late. Without its reads, the check refuses the value.
-			checking, cancel := context.WithTimeout(ctx, frontend.LookupTimeout+typedValueReads*t.Link.Delay())
-			defer cancel()
-			if err := frontend.CheckTypedValue(checking, t, a.Write.Unit, writes[0]); err != nil {
+			if err := frontend.CheckTypedValue(ctx, t, a.Write.Unit, writes[0]); err != nil {
 				return nil, err
 			}
 		}

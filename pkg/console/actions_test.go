@@ -187,7 +187,7 @@ func TestAcknowledgementNamesWhatThePageHadShown(t *testing.T) {
 		{"hot", "seen", OutcomeDone, "^$"},
 		{"gone hot", "", OutcomeDone, "^$"},
 		{"gone", "seen", OutcomeRefused, "^Your note is not recorded for 1 alarm .* normal.$"},
-		{"gone hot", "seen", OutcomeRefused, "^Your note is not recorded for 1 alarm .* acknowledged 1 other alarm.$"},
+		{"gone hot", "seen", OutcomeFailed, "^Your note is not recorded for 1 alarm .* acknowledged 1 other alarm.$"},
 		{"again", "", OutcomeRefused, "^Still unacknowledged: 1 alarm began again"},
 		{"again gone", "seen", OutcomeRefused, "^Still unacknowledged.* Your note is not recorded"},
 		{"secret gone", "", OutcomeRefused, "."},

@@ -38,6 +38,8 @@ type remoteCluster struct {
 	blackout         atomic.Bool
 	// mute makes the server execute writes without a response.
 	mute atomic.Bool
+	// stuckPing makes the next ping hang in the server.
+	stuckPing atomic.Bool
 
 	mu sync.Mutex
 	// executed counts the writes, opened all watches, and watches the open ones.
@@ -130,8 +132,12 @@ func (r *remoteCluster) ServeHTTP(w http.ResponseWriter, request *http.Request) 
 	if err != nil {
 		return
 	}
+	delay := time.Duration(r.thinking.Load())
+	if path.Base(request.URL.Path) == "v1alpha1" && r.stuckPing.Swap(false) {
+		delay = time.Hour
+	}
 	select {
-	case <-time.After(time.Duration(r.thinking.Load())):
+	case <-time.After(delay):
 	case <-request.Context().Done():
 		return
 	}

@@ -27,6 +27,8 @@ const (
 	expiry = 5 * time.Second
 	// maxExtension limits how much longer such an action may wait for an earlier one while the cluster is slow.
 	maxExtension = 10 * time.Second
+	// startWriteTimeout limits the request of such a write, because a safe value for its tag waits for it. It allows for a pulse.
+	startWriteTimeout = 10 * time.Second
 )
 
 // turn is the place of an action in the order. tag and device are empty for a command.
@@ -103,8 +105,12 @@ func (s *session) inOrder(action *Action, send actionFunc) actionFunc {
 		ctx = context.WithoutCancel(ctx)
 		stopped := false
 		if action.stops() && len(earlier) > 0 {
+			// The server executes an id only once. Keep that of the page for the second stop, which decides the outcome.
+			id := action.Command.ID
+			action.Command.ID = ""
 			_, err := send(ctx, timers)
 			stopped = err == nil
+			action.Command.ID = id
 		}
 		await(ctx, earlier)
 		result, err := send(ctx, timers)
@@ -133,7 +139,10 @@ func (t *turn) sendStart(ctx context.Context, timers frontend.Timers, earlier []
 	case waiting.Err() != nil:
 		return nil, newOutcomeError(OutcomeExpired, "Not sent within "+expiry.String()+". Send it again if you still want it")
 	case t.tag != "":
-		return send(ctx, timers)
+		// Allow for two slow responses: the check of a typed value, and the write.
+		sending, stop := context.WithTimeout(ctx, startWriteTimeout+2*min(t.roundTrip(), maxExtension))
+		defer stop()
+		return send(sending, timers)
 	}
 	// A stop ends the retries of a command. It interrupts no attempt, because it must be repeated after the server has handled that.
 	sending, stop := context.WithCancel(ctx)
@@ -147,10 +156,14 @@ func (t *turn) sendStart(ctx context.Context, timers frontend.Timers, earlier []
 		return ctx.Err()
 	}
 	result, err := send(sending, timers)
-	if t.canceled.Load() && sending.Err() != nil {
+	switch {
+	case err == nil || !t.canceled.Load() || sending.Err() == nil:
+		return result, err
+	case frontend.IsUnfinished(err):
 		return nil, newOutcomeError(OutcomeUnknown, "Superseded by your later stop command")
+	default:
+		return nil, newOutcomeError(OutcomeNotSent, "Superseded by your later stop command")
 	}
-	return result, err
 }
 
 // await waits until the turns have finished, or the context ends.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strconv"
 	"strings"
 	"sync"
@@ -128,7 +127,7 @@ func TestActionsOfAPageKeepTheirOrder(t *testing.T) {
 			sent:   "heater=0 0, heater=0 20",
 		},
 		"stall between console and cluster": {
-			clicks: []click{{what: "heater=1", takes: 10 * second, errors: []error{io.EOF}, reply: "The cluster"}, {what: "heater=0"}},
+			clicks: []click{{what: "heater=1", takes: time.Minute, reply: "The cluster"}, {what: "heater=0"}},
 			sent:   "heater=1 0, heater=0 10",
 		},
 		"slow cluster": {

@@ -10,12 +10,13 @@ import (
 // Outcome is how an action has ended.
 type Outcome string
 
-// Only an action that is done has had its whole effect. One that is unknown may have had it.
+// Only an action that is done has had its whole effect. One that has failed has had a part of it, and an unknown one may have.
 const (
 	OutcomeDone    Outcome = "done"
 	OutcomeNotSent Outcome = "not sent"
 	OutcomeRefused Outcome = "refused"
 	OutcomeExpired Outcome = "expired"
+	OutcomeFailed  Outcome = "failed"
 	OutcomeUnknown Outcome = "unknown"
 )
 

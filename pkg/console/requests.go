@@ -155,10 +155,12 @@ func acknowledge(ctx context.Context, t frontend.Target, seen []view.Occurrence,
 	if len(problems) == 0 {
 		return nil
 	}
+	outcome := OutcomeRefused
 	if reached := len(seen) - begunAgain - gone; reached > 0 {
+		outcome = OutcomeFailed
 		problems = append(problems, "You have acknowledged "+prose.Count(reached, "other alarm"))
 	}
-	return frontend.NewError(strings.Join(problems, ". "), "")
+	return newOutcomeError(outcome, strings.Join(problems, ". "))
 }
 
 // shelve shelves an alarm. Without a duration, it unshelves the alarm.
@@ -222,7 +224,7 @@ func recoverUnit(ctx context.Context, c frontend.Command) error {
 			return nil
 		case physical.UnitRestarting:
 		default:
-			return frontend.NewUnfinished("the Unit did not reach Running: it is "+string(state), "Open the Unit.")
+			return newOutcomeError(OutcomeFailed, "the Unit did not reach Running: it is "+string(state))
 		}
 		limit := c.Timeout + unit.Spec.Sequences.TotalWait(physical.SequenceRestart)
 		if c.Clock.Since(started) >= limit || c.Pause(ctx, frontend.FollowEvery) != nil {

@@ -89,6 +89,11 @@ func TestEachActionArrivesOnSlowCluster(t *testing.T) {
 						time.Sleep(1500 * time.Millisecond)
 					}
 					slowDown(r)
+					if name == "recover" && program == "plugin" {
+						// The plugin first shows the user the hold to confirm.
+						_, err := frontend.GetUnit(t.Context(), user, "oven")
+						require.NoError(t, err)
+					}
 					writes, err := action.send(t, user)
 					assert.NoError(t, err)
 					time.Sleep(10 * time.Second)

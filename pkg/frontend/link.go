@@ -101,11 +101,17 @@ func (l *Link) RoundTrip(request *http.Request) (*http.Response, error) {
 		return l.ping(request)
 	}
 	defer l.checkWhileWaiting(request.Header.Clone())()
-	reads := request.Method == http.MethodGet
+	reads := request.Method == http.MethodGet || kind == kindRead
 	for {
 		response, err := l.acquire().send(request, reads || kind == kindRepeatable)
 		if !reads || !errors.Is(err, errReplaced) || l.open.Err() != nil {
 			return response, err
+		}
+		if request.GetBody != nil {
+			request = request.Clone(request.Context())
+			if request.Body, err = request.GetBody(); err != nil {
+				return nil, err
+			}
 		}
 	}
 }
@@ -126,6 +132,8 @@ type requestKindKey struct{}
 const (
 	// kindPing checks the connection.
 	kindPing requestKind = iota + 1
+	// kindRead is a POST that changes nothing. The link repeats it like a GET.
+	kindRead
 	// kindRepeatable is a POST that is harmless to repeat. It fails when its connection is replaced, so that the caller repeats it at once.
 	kindRepeatable
 )

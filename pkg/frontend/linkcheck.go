@@ -17,7 +17,7 @@ import (
 //	compareEvery                                                  sends it on a new connection too, and repeats that
 //	                                      a new one responds      moves reads, watches and commands to that connection
 //	silenceLimit                                                  reports silence, and puts no further request into the old connection
-//	silenceLimit                          a new one has responded closes the old connection: its writes have an unknown result
+//	silenceLimit                          a new one has responded closes the old one if it is silent: its writes end as unknown
 //
 // A ping without any response ends after RequestTimeout, like all requests. The link then closes the old connection too.
 
@@ -120,8 +120,9 @@ func (l *Link) ping(request *http.Request) (*http.Response, error) {
 			}
 			return result.response, result.err
 		case result := <-others:
+			checked.requests.Add(1)
 			l.conclude(checked, result)
-			go closeUnlessAnswered(checked, first, silentAt)
+			go l.closeUnlessAlive(checked, request.Header.Clone(), silentAt)
 			return result.response, nil
 		}
 	}
@@ -214,11 +215,11 @@ func (l *Link) conclude(checked *connection, result pingResult) {
 	}
 }
 
-// closeUnlessAnswered closes a replaced connection if its ping still has no result at the deadline.
-func closeUnlessAnswered(c *connection, result <-chan pingResult, deadline time.Time) {
-	select {
-	case <-result:
-	case <-time.After(time.Until(deadline)):
-		c.close()
+// closeUnlessAlive closes a replaced connection unless the kube-apiserver responds on it before the deadline. The late ping does not decide
+// that, because it may be stuck in one replica of the fieldplane server. The caller has counted the request in c.requests.
+func (l *Link) closeUnlessAlive(c *connection, header http.Header, deadline time.Time) {
+	closing := time.AfterFunc(time.Until(deadline), c.close)
+	if result := c.ping(&http.Request{Method: http.MethodGet, URL: l.checkURL, Header: header}, nil); result.err == nil {
+		closing.Stop()
 	}
 }

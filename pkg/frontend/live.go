@@ -38,7 +38,7 @@ func newLive(config *rest.Config, httpClient *http.Client, server rest.Interface
 	return Live{
 		Rules: func(ctx context.Context, namespace string) (authorizationv1.SubjectRulesReviewStatus, error) {
 			review := &authorizationv1.SelfSubjectRulesReview{Spec: authorizationv1.SelfSubjectRulesReviewSpec{Namespace: namespace}}
-			response, err := authorization.SelfSubjectRulesReviews().Create(withKind(ctx, kindRepeatable), review, metav1.CreateOptions{})
+			response, err := authorization.SelfSubjectRulesReviews().Create(withKind(ctx, kindRead), review, metav1.CreateOptions{})
 			if err != nil {
 				return authorizationv1.SubjectRulesReviewStatus{}, err
 			}
@@ -48,7 +48,7 @@ func newLive(config *rest.Config, httpClient *http.Client, server rest.Interface
 			review := &authorizationv1.SelfSubjectAccessReview{
 				Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &attributes},
 			}
-			response, err := authorization.SelfSubjectAccessReviews().Create(withKind(ctx, kindRepeatable), review, metav1.CreateOptions{})
+			response, err := authorization.SelfSubjectAccessReviews().Create(withKind(ctx, kindRead), review, metav1.CreateOptions{})
 			if err != nil {
 				return false, err
 			}
@@ -56,7 +56,7 @@ func newLive(config *rest.Config, httpClient *http.Client, server rest.Interface
 		},
 		UserName: func(ctx context.Context) (string, error) {
 			review := &authenticationv1.SelfSubjectReview{}
-			response, err := authentication.SelfSubjectReviews().Create(withKind(ctx, kindRepeatable), review, metav1.CreateOptions{})
+			response, err := authentication.SelfSubjectReviews().Create(withKind(ctx, kindRead), review, metav1.CreateOptions{})
 			if err != nil {
 				return "", err
 			}

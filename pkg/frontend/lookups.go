@@ -13,6 +13,11 @@ import (
 // LookupTimeout limits the lookup of texts and engineering units. It is short, because they only adorn a result.
 const LookupTimeout = 2 * time.Second
 
+// LookupContext limits the optional reads before a start or a write, so that a stalled connection cannot make that request late.
+func (t Target) LookupContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, LookupTimeout+t.Link.Delay())
+}
+
 // SpecLookup reads IOModules with their profiles. It leaves out what it cannot read.
 func SpecLookup(ctx context.Context, t Target, namespace string) plantconfig.SpecLookup {
 	client := t.Client.PhysicalV1alpha1()

@@ -95,7 +95,10 @@ func HoldVersion(unit *physical.Unit) string {
 // sendIfSameHold sends the command if the Unit still has the confirmed hold. The server refuses it if the Unit changes after that check.
 func (c Command) sendIfSameHold(ctx context.Context, retrying func(error)) (*physical.UnitCommand, error) {
 	for attempt := 1; ; attempt++ {
-		unit, err := GetUnit(ctx, c.Target, c.Unit)
+		// A stalled read must not make the command late.
+		reading, cancel := context.WithTimeout(ctx, sendAgainFor+c.Link.Delay())
+		unit, err := GetUnit(reading, c.Target, c.Unit)
+		cancel()
 		if err != nil {
 			return nil, ReadRequest("read the Unit, so "+string(c.Spec.Command)+" was not sent", c.Namespace, c.Unit).Explain(err)
 		}

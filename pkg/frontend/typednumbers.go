@@ -81,6 +81,8 @@ func CheckTypedValue(ctx context.Context, t Target, unit string, write physical.
 	if checkSeparators(write.Tag, text, func(string) bool { return true }) == nil {
 		return nil
 	}
+	ctx, cancel := t.LookupContext(ctx)
+	defer cancel()
 	key := runtimeapi.ParseTagKey(write.Tag)
 	module, err := t.Client.PhysicalV1alpha1().ControlModules(t.Namespace).Get(ctx, key.ControlModule, metav1.GetOptions{})
 	// A user may write without the permission to read the declaration. Any number may fit the tag then.

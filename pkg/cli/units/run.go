@@ -64,6 +64,8 @@ func (c *unitCommand) readParameters(ctx context.Context) error {
 	if len(c.assignments) == 0 {
 		return nil
 	}
+	ctx, cancel := c.LookupContext(ctx)
+	defer cancel()
 	unit := frontend.IfRead(frontend.GetUnit(ctx, c.Target, c.unit))
 	for _, assignment := range c.assignments {
 		name, text, _ := strings.Cut(assignment, "=")

@@ -24,8 +24,6 @@ await run(async page => {
     .first()
     .click()
   await form.getByText('Then: 1 unfinished form').waitFor()
-  await note.click()
-  assert.equal(await page.locator('.question').count(), 1)
   await link('Plant')
   await site.selectOption('site-b')
   await form.getByRole('heading', { name: /in site-a\?$/ }).waitFor()

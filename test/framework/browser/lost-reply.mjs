@@ -45,6 +45,16 @@ await run(async page => {
   await Promise.all([lose('request'), page.getByRole('button', { name: 'RESTART', exact: true }).click()])
   await cut()
   await outcome('RESTART filling: unknown.').waitFor()
+  // Another attempt does not hide the first.
+  await Promise.all([
+    lose('request'),
+    page
+      .locator('.console:not(.outdated)')
+      .waitFor()
+      .then(() => page.getByRole('button', { name: 'RESTART', exact: true }).click()),
+  ])
+  await cut()
+  await outcome('RESTART filling: unknown.').nth(1).getByRole('button', { name: 'Close' }).click()
   await page.getByLabel('Site', { exact: true }).selectOption('site-b')
   await outcome('RESTART filling in site-a: unknown.').getByRole('button', { name: 'HOLD' }).click()
   await outcome('HOLD filling in site-a: done.').waitFor()

@@ -17,6 +17,9 @@ const acknowledgement = (alarms: Alarm[], reason = '') => ({
 
 export const nameOf = (alarm: Alarm) => [...new Set([alarm.unit, alarm.subject])].filter(part => part).join(' ')
 
+// titleOf distinguishes the alarms that are about a whole Unit or device.
+const titleOf = (alarm: Alarm) => (alarm.subject?.includes('/') ? nameOf(alarm) : `"${alarm.summary}" of ${nameOf(alarm)}`)
+
 // AlarmActions are the buttons of one alarm.
 export function AlarmActions({ alarm }: { alarm: Alarm }) {
   const name = nameOf(alarm)
@@ -26,7 +29,7 @@ export function AlarmActions({ alarm }: { alarm: Alarm }) {
       {alarm.command && <Next unit={alarm.unit!} command={alarm.command} />}
       {alarm.mayAcknowledge && (
         <>
-          <Act label={`Acknowledge ${name}`} title={`Acknowledge ${name}`} action={acknowledgement([alarm])}>
+          <Act label={`Acknowledge ${name}`} title={`Acknowledge ${titleOf(alarm)}`} action={acknowledgement([alarm])}>
             Acknowledge
           </Act>
           <Ask label={`Note for ${name}`} form={() => <Acknowledge alarms={[alarm]} />}>
@@ -40,7 +43,7 @@ export function AlarmActions({ alarm }: { alarm: Alarm }) {
         </Ask>
       )}
       {alarm.mayShelve && shelved && (
-        <Act label={`Unshelve ${name}`} title={`Unshelve ${name}`} action={{ shelve: { alarm: alarm.name, minutes: 0 } }}>
+        <Act label={`Unshelve ${name}`} title={`Unshelve ${titleOf(alarm)}`} action={{ shelve: { alarm: alarm.name, minutes: 0 } }}>
           Unshelve
         </Act>
       )}
@@ -56,7 +59,7 @@ export function AcknowledgeMany({ alarms, children }: { alarms: Alarm[]; childre
 
 function Acknowledge({ alarms }: { alarms: Alarm[] }) {
   const note = useSignal('')
-  const title = `Acknowledge ${alarms.length === 1 ? nameOf(alarms[0]) : counted(alarms.length, 'alarm')}`
+  const title = `Acknowledge ${alarms.length === 1 ? titleOf(alarms[0]) : counted(alarms.length, 'alarm')}`
   const submit: Submit = send => {
     for (let first = 0; first < alarms.length; first += alarmsPerRequest) {
       const some = alarms.slice(first, first + alarmsPerRequest)
@@ -75,7 +78,7 @@ function Acknowledge({ alarms }: { alarms: Alarm[] }) {
 function Shelve({ alarm }: { alarm: Alarm }) {
   const reason = useSignal('')
   const minutes = useSignal(60)
-  const title = `Shelve ${nameOf(alarm)}`
+  const title = `Shelve ${titleOf(alarm)}`
   const submit: Submit = send => {
     if (!reason.value.trim()) throw new Error('Give a reason.')
     send(title, { shelve: { alarm: alarm.name, reason: reason.value, minutes: minutes.value } })

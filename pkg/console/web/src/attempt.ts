@@ -2,7 +2,7 @@
 import { useSignal, useSignalEffect } from '@preact/signals'
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import type { Order } from './connection'
-import { dismiss, type Life, list, outcomeOf, send } from './life'
+import { dismiss, type Life, list, mayBeExecuted, outcomeOf, send } from './life'
 
 // Submit checks the entries of a form, and sends its actions. It throws an Error for a wrong entry.
 export type Submit = (send: (title: string, action: Order) => Life, isOpen: () => boolean) => unknown
@@ -13,8 +13,7 @@ export function useAttempt(site: string, onDone: () => void) {
   const submitting = useSignal(false)
   const problem = useSignal('')
   const open = useRef(true)
-  const has = (...outcomes: string[]) => sent.value.some(life => outcomes.includes(outcomeOf(life)))
-  const isBusy = () => submitting.value || has('sent')
+  const isBusy = () => submitting.value || sent.value.some(life => outcomeOf(life) === 'sent')
   useLayoutEffect(
     () => () => {
       open.current = false
@@ -45,7 +44,7 @@ export function useAttempt(site: string, onDone: () => void) {
     }
     submitting.value = false
   }
-  return { start, problem, busy: isBusy(), tried: sent.value.length > 0, mayHaveArrived: () => has('sent', 'done', 'unknown') }
+  return { start, problem, busy: isBusy(), tried: sent.value.length > 0, mayHaveArrived: () => sent.value.some(mayBeExecuted) }
 }
 
 const drafts = new Map<string, unknown>()

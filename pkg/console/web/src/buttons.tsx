@@ -5,12 +5,19 @@ import { isSent, type Life, send } from './life'
 import { Button, type Look } from './parts'
 import { to } from './route'
 
-type ActProps = Look & { title: string; action: Order; site?: string; sent?: (life: Life) => void; children: ComponentChildren }
+type ActProps = Look & {
+  title: string
+  action: Order
+  site?: string
+  safe?: boolean
+  sent?: (life: Life) => void
+  children: ComponentChildren
+}
 
 // Act sends an action. It takes clicks while it is busy, because the last of several values must win.
-export function Act({ title, action, site, sent, ...look }: ActProps) {
+export function Act({ title, action, site, safe, sent, ...look }: ActProps) {
   const click = () => {
-    const life = send(title, action, site)
+    const life = send(title, action, site, safe)
     sent?.(life)
   }
   return <Button {...look} busy={isSent(title, site)} click={click} />

@@ -17,6 +17,7 @@ function writing({ tag, unit }: Props, value: string, prefilled?: string, reason
   return {
     title: tag.pulse && isBool(tag) ? `Press ${tag.name} of ${unit.name}` : `Write ${shown} to ${tag.name} of ${unit.name}`,
     action: { write: { unit: unit.name, tag: tag.name, value, reason, prefilled: value === prefilled } },
+    safe: numberOf(value) === numberOf(tag.safeValue),
   }
 }
 

@@ -11,7 +11,7 @@ import { counted } from './text'
 const durations = { 15: '15 min', 60: '1 h', 240: '4 h', 480: '8 h', 1440: '24 h', 10080: '7 days' }
 
 // Opened is a form with the site and the objects that were on the screen, so that it reaches no later or other one.
-type Opened = { site: string; label?: string; content: ComponentChildren; hasEntries: boolean }
+type Opened = { site: string; content: ComponentChildren; hasEntries: boolean }
 
 // forms has the open forms. The last one is visible. Another page or form closes only those without entries.
 const forms = signal<Opened[]>([])
@@ -31,13 +31,9 @@ export const Question = () => (
   </>
 )
 
-// Ask is a button that opens a form, or returns to it.
+// Ask is a button that opens a form.
 export function Ask({ form, label, children }: { form: () => ComponentChildren; label?: string; children: ComponentChildren }) {
-  const open = () => {
-    const { site } = frame.value!
-    const begun = withEntries().find(other => label && other.label === label && other.site === site)
-    forms.value = [...withEntries().filter(other => other !== begun), begun ?? { site, label, content: form(), hasEntries: false }]
-  }
+  const open = () => (forms.value = [...withEntries(), { site: frame.value!.site, content: form(), hasEntries: false }])
   return (
     <button type="button" aria-label={label} onClick={open}>
       {children}

@@ -33,6 +33,7 @@ export type Life = {
 export const lives = signal<Life[]>([])
 
 export const outcomeOf = (life: Life) => life.status.value.outcome
+export const mayBeExecuted = (life: Life) => ['sent', 'done', 'unknown'].includes(outcomeOf(life))
 export const stops = ({ action }: Life) => ['HOLD', 'STOP', 'ABORT'].includes(action.command?.name ?? '')
 export const list = (life: Life) => void (life.listed.value = true)
 export const dismiss = (life: Life) => void (lives.value = lives.value.filter(other => other !== life))
@@ -41,17 +42,19 @@ export const dismiss = (life: Life) => void (lives.value = lives.value.filter(ot
 export const isSent = (title: string, site = frame.value?.site) =>
   lives.value.some(life => life.title === title && life.site === site && outcomeOf(life) === 'sent')
 
-// send begins the life of an action. The title names what the action does, with its object and its value.
-export function send(title: string, action: Order, site = frame.value!.site): Life {
+// send begins the life of an action. The title names what the action does, with its object and its value. The repetition of an action
+// that still waits counts as a double click, unless the action is safe.
+export function send(title: string, action: Order, site = frame.value!.site, safe = false): Life {
   const last = lives.value.at(-1)
-  const doubleClick = last?.site === site && outcomeOf(last) === 'sent' && JSON.stringify(last.action) === JSON.stringify(action)
-  if (doubleClick) return last
+  const repeats = last?.site === site && outcomeOf(last) === 'sent' && JSON.stringify(last.action) === JSON.stringify(action)
+  if (repeats && !safe) return last
   const id = crypto.randomUUID()
-  const order = action.command ? { site, command: { ...action.command, id } } : { site, ...action }
+  const { command, recover } = action
+  const order = { ...action, site, command: command && { ...command, id }, recover: recover && { ...recover, id } }
   const status = signal<Status>({ outcome: 'sent' })
   const life: Life = { title, site, action, began: Date.now(), status, listed: signal(false), replied: follow() }
-  const outdated = (other: Life) =>
-    outcomeOf(other) === 'done' || (outcomeOf(other) !== 'sent' && other.title === title && other.site === site)
+  const retried = (other: Life) => other.title === title && other.site === site && !mayBeExecuted(other)
+  const outdated = (other: Life) => outcomeOf(other) === 'done' || retried(other)
   lives.value = [...lives.value.filter(other => !outdated(other)), life]
   setTimeout(list, quickTime, life)
   setTimeout(() => (status.value = { ...status.value, overdue: true }), confirmationTime)
@@ -60,7 +63,8 @@ export function send(title: string, action: Order, site = frame.value!.site): Li
   async function follow() {
     const reply = await request(order)
     settle(life, reply)
-    if (order.command) void clarify(life, order, id)
+    const unit = (command ?? recover)?.unit
+    if (unit) void clarify(life, order, { site, recall: { unit, id } })
   }
 }
 
@@ -72,15 +76,17 @@ function settle(life: Life, status: Status) {
 }
 
 // clarify asks for the outcome of a command until it is known. The server executes an id only once, so a stop can be sent again.
-async function clarify(life: Life, order: Order, id: string) {
-  const mayResend = () => stops(life) && Date.now() - life.began < resendTime
-  while (outcomeOf(life) === 'unknown' && (mayResend() || lives.value.includes(life))) {
+async function clarify(life: Life, order: Order, recall: Order) {
+  let resends = stops(life)
+  while (outcomeOf(life) === 'unknown' && (resends || lives.value.includes(life))) {
     await new Promise(resume => setTimeout(resume, recallEvery))
-    const resends = mayResend()
+    resends &&= Date.now() - life.began < resendTime
     if (away.value && !resends) continue
-    const reply = await request(resends ? order : { site: life.site, recall: { unit: order.command!.unit, id } })
-    // A stop that fails now may have succeeded before.
-    const known = reply.outcome === 'done' || reply.harmless || (!resends && ['refused', 'expired'].includes(reply.outcome))
-    if (known) settle(life, reply)
+    const reply = await request(resends ? order : recall)
+    if (reply.outcome === 'unknown' || reply.outcome === 'not sent') continue
+    // A stop that is refused now may have succeeded before.
+    const known = !resends || reply.outcome === 'done' || reply.harmless
+    settle(life, known ? reply : { ...reply, outcome: 'unknown' })
+    resends = false
   }
 }

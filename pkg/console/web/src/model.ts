@@ -25,6 +25,7 @@ export interface Action {
   }
   recover?: {
     unit: string
+    id?: string
     hold: string
     reason?: string
   }
@@ -151,8 +152,10 @@ export const OutcomeDone = 'done'
 export const OutcomeNotSent = 'not sent'
 export const OutcomeRefused = 'refused'
 export const OutcomeExpired = 'expired'
+export const OutcomeFailed = 'failed'
 export const OutcomeUnknown = 'unknown'
-export type Outcome = typeof OutcomeDone | typeof OutcomeNotSent | typeof OutcomeRefused | typeof OutcomeExpired | typeof OutcomeUnknown
+export type Outcome =
+  typeof OutcomeDone | typeof OutcomeNotSent | typeof OutcomeRefused | typeof OutcomeExpired | typeof OutcomeFailed | typeof OutcomeUnknown
 export interface Reply {
   id: number /* int64 */
   outcome: Outcome

@@ -2,7 +2,7 @@
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks'
 import { Hold } from './buttons'
 import { away, frame, head, row } from './connection'
-import { dismiss, type Life, list, lives, outcomeOf, type Status, stops } from './life'
+import { dismiss, type Life, list, lives, mayBeExecuted, outcomeOf, type Status, stops } from './life'
 import type { UnitSummary } from './model'
 import { clock } from './text'
 
@@ -34,7 +34,7 @@ function isUnconfirmedStop(life: Life) {
 }
 
 const unitOf = ({ action: { command, recover, write } }: Life) => (command ?? recover ?? write)?.unit
-const mayMove = (life: Life) => !stops(life) && ['sent', 'done', 'unknown'].includes(outcomeOf(life))
+const mayMove = (life: Life) => !stops(life) && mayBeExecuted(life)
 
 // showsStopped reports whether the page shows that the Unit of a stop command has stopped, and no listed action may have started it since.
 function showsStopped({ site, action: { command } }: Life) {

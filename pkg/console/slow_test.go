@@ -281,3 +281,18 @@ func TestWatchesResumeAfterLostConnection(t *testing.T) {
 		}
 	}
 }
+
+// Req: U-03
+func TestLostAdditionIsUnknownOnlyIfSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRemoteCluster(t, true)
+		addition := frontend.Addition{Target: r.connect(t)}
+		r.blackout.Store(true)
+		err := addition.Create(t.Context(), device("io", physical.ModuleOnline))
+		assert.True(t, err != nil && !frontend.IsUnfinished(err), err)
+		r.blackout.Store(false)
+		r.mute.Store(true)
+		err = addition.Create(t.Context(), device("io", physical.ModuleOnline))
+		assert.True(t, frontend.IsUnfinished(err), err)
+	})
+}

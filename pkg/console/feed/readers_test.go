@@ -65,8 +65,8 @@ type user struct {
 	rules atomic.Pointer[[]authorizationv1.ResourceRule]
 	// lookupErr fails the lookup of permissions, and readErr each list and watch.
 	lookupErr, readErr atomic.Pointer[error]
-	// slow makes each list take 10 s.
-	slow atomic.Bool
+	// slow makes each list take 10 s, and hangs makes each lookup of permissions wait for its end.
+	slow, hangs atomic.Bool
 
 	mu      sync.Mutex
 	watches []*watch.RaceFreeFakeWatcher
@@ -101,7 +101,11 @@ func (room *controlRoom) open(ctx context.Context, rules []authorizationv1.Resou
 		return true, stream, err
 	})
 	live := frontend.Live{
-		Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
+		Rules: func(ctx context.Context, _ string) (authorizationv1.SubjectRulesReviewStatus, error) {
+			if u.hangs.Load() {
+				<-ctx.Done()
+				return authorizationv1.SubjectRulesReviewStatus{}, ctx.Err()
+			}
 			return authorizationv1.SubjectRulesReviewStatus{ResourceRules: *u.rules.Load()}, *u.lookupErr.Load()
 		},
 	}
@@ -274,6 +278,20 @@ func TestUnconfirmedUserGetsNothingNew(t *testing.T) {
 			lost.assertHeld(t)
 		})
 	}
+}
+
+// Req: U-06
+func TestHangingLookupEndsAccessInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		room := smallRoom()
+		lost := room.openNow(t, allRules)
+		lost.hangs.Store(true)
+		time.Sleep(30 * time.Second)
+		synctest.Wait()
+		room.hold(t)
+		assert.Equal(t, physical.UnitRunning, lost.sees().Units["mixing"].Status.State)
+		assert.NotEmpty(t, lost.sees().LostReason)
+	})
 }
 
 // Req: U-06

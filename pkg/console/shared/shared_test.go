@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -184,4 +185,27 @@ func TestForgedTokensDelayNoStation(t *testing.T) {
 			assert.Empty(t, r.issuers.groups)
 		})
 	}
+}
+
+// Req: U-06
+func TestSlowTokenCheckIsNotRepeatedAtOnce(t *testing.T) {
+	t.Parallel()
+	var reviews atomic.Int32
+	cluster := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost && reviews.Add(1) == 1 {
+			time.Sleep(time.Second)
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"status":{"userInfo":{"username":"wall"}}}`)
+	}))
+	defer cluster.Close()
+	r := newReviewer(Cluster{URL: cluster.URL})
+	ask := func(token string) int32 {
+		user, err := r.userOf(httptest.NewRequest(http.MethodGet, "/account", nil), token)
+		assert.NoError(t, err)
+		assert.Equal(t, "wall", user)
+		return reviews.Load()
+	}
+	assert.Equal(t, []int32{1, 1, 2}, []int32{ask("a"), ask("a"), ask("b")})
+	assert.Eventually(t, func() bool { return ask("a") > 2 }, time.Minute, 100*time.Millisecond, "the token is trusted only briefly")
 }

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/console/stationname"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
 	"github.com/fieldplane/fieldplane/pkg/validation/refusal"
@@ -22,8 +23,8 @@ func explainRefusal(err error) string {
 	if explained, ok := errors.AsType[*frontend.Error](err); ok && explained.OnPage != "" {
 		return explained.OnPage
 	}
-	if verb, resource := refusal.MissingPermission(err); verb != "" {
-		return explainDenial(verb, resource)
+	if denial := refusal.DenialOf(err); denial != nil {
+		return frontend.Clean(explainDenial(denial))
 	}
 	causes := causesOf(err)
 	for _, cause := range causes {
@@ -114,10 +115,11 @@ func inPageWords(message string) string {
 }
 
 // explainDenial names what the user may not do, and a ClusterRole that allows it.
-func explainDenial(verb, resource string) string {
+func explainDenial(denial *refusal.Denial) string {
+	permission := denial.Verb + " " + denial.Resource
 	const operator, override = "fieldplane-unit-operator", "fieldplane-unit-override"
 	type need struct{ action, role string }
-	needed, known := map[string]need{
+	needed := map[string]need{
 		"create units/command":           {"send commands to this Unit", operator},
 		"start units/command":            {"start or reset this Unit", operator},
 		"manual units/command":           {"operate this Unit manually", operator},
@@ -133,9 +135,14 @@ func explainDenial(verb, resource string) string {
 		"update talosmachines/approval":  {"approve or reject machines", "fieldplane-approver"},
 		"approve talosmachines/approval": {"approve or reject machines", "fieldplane-approver"},
 		"create talosmachines/reboot":    {"reboot machines", "fieldplane-talos-operator"},
-	}[verb+" "+resource]
-	if !known {
-		return "You do not have permission to " + verb + " " + resource + " in this site. Ask your administrator for it."
+	}[permission]
+	action := cmp.Or(needed.action, permission+" in this site")
+	if _, _, isStation := stationname.OfUser(denial.User); isStation {
+		return "This station may not " + action + ". Use your own account."
 	}
-	return "You do not have permission to " + needed.action + ". Ask your administrator for the role " + needed.role + "."
+	grant := "that permission"
+	if needed.role != "" {
+		grant = "the role " + needed.role
+	}
+	return "You do not have permission to " + action + ". Ask your administrator to give " + denial.User + " " + grant + "."
 }

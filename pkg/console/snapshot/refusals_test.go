@@ -33,20 +33,25 @@ func TestRefusalsHaveTheWordsOfThePage(t *testing.T) {
 	}{
 		{
 			forbidden(noCommands),
-			"You do not have permission to send commands to this Unit. Ask your administrator for the role fieldplane-unit-operator.",
+			"You do not have permission to send commands to this Unit. " +
+				"Ask your administrator to give ada the role fieldplane-unit-operator.",
 		},
 		{
 			forbidden(`user "ada" needs the verb "override" on resource "units/command" in API group "x" in the namespace "a" to bypass`),
-			"You do not have permission to suspend a safeguard. Ask your administrator for the role fieldplane-unit-override.",
+			"You do not have permission to suspend a safeguard. Ask your administrator to give ada the role fieldplane-unit-override.",
 		},
 		{
 			forbidden(`User "ada" cannot get resource "devicescans" in API group "x" in the namespace "a"`),
-			"You do not have permission to get devicescans in this site. Ask your administrator for it.",
+			"You do not have permission to get devicescans in this site. Ask your administrator to give ada that permission.",
 		},
 		{
 			&frontend.Error{Problem: "it is unknown", Cause: forbidden(noCommands), Unfinished: true},
 			"The result is unknown. Check the state. You do not have permission to send commands to this Unit. " +
-				"Ask your administrator for the role fieldplane-unit-operator.",
+				"Ask your administrator to give ada the role fieldplane-unit-operator.",
+		},
+		{
+			forbidden(`User "system:serviceaccount:a:station-hall" cannot update resource "units/tags"`),
+			"This station may not write the tags of this Unit. Use your own account.",
 		},
 		{forbidden(`station "hall" may not bypass. Use your own account`), `Station "hall" may not bypass. Use your own account.`},
 		{

@@ -24,22 +24,24 @@ var conflict = regexp.MustCompile(`^Operation cannot be fulfilled on \S+ "[^"]*"
 // forbidden matches the beginning of the server's message about a forbidden request.
 var forbidden = regexp.MustCompile(`^\S+( "[^"]*")? is forbidden: `)
 
-// denial matches the messages of an authorizer and of the admission plugins about a missing permission. The groups are the verb and the
-// resource.
-var denial = regexp.MustCompile(`(?:" cannot (\S+)|" needs the verb "(\S+)" on) resource "([^"]+)"`)
+// denial matches the messages of an authorizer and of the admission plugins about a missing permission. The groups are the user, the verb
+// in either wording, and the resource.
+var denial = regexp.MustCompile(`[Uu]ser "([^"]*)" (?:cannot (\S+)|needs the verb "(\S+)" on) resource "([^"]+)"`)
 
-// MissingPermission returns the verb and the resource, such as "units/command", for which the server has denied a request. Both are empty
-// for any other error.
-func MissingPermission(err error) (verb, resource string) {
+// Denial is a permission that a user lacks. Resource can have a subresource, as in "units/command".
+type Denial struct{ User, Verb, Resource string }
+
+// DenialOf returns the missing permission for which the server has refused a request, or nil for any other error.
+func DenialOf(err error) *Denial {
 	var response apierrors.APIStatus
 	if !apierrors.IsForbidden(err) || !errors.As(err, &response) {
-		return "", ""
+		return nil
 	}
 	match := denial.FindStringSubmatch(response.Status().Message)
 	if match == nil {
-		return "", ""
+		return nil
 	}
-	return match[1] + match[2], match[3]
+	return &Denial{User: match[1], Verb: match[2] + match[3], Resource: match[4]}
 }
 
 // Describe returns the reason in an error of the server. It leaves out the object, which the user knows.

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/test/framework/browser"
 )
@@ -29,11 +30,18 @@ spec: {role: controlplane, network: {hostname: control-1}, install: {diskSelecto
 	sync()
 	t.Setenv("SERIAL", f.node("control").Hardware().Serial)
 	t.Setenv("FINGERPRINT", f.node("control").Fingerprint())
-	command := exec.CommandContext(t.Context(), filepath.Join(env.BinDir, "kubectl"), "fieldplane", "console", "-n", f.namespace)
-	command.Env = append(os.Environ(), "KUBECONFIG="+env.Cluster.Kubeconfig(),
-		"PATH="+env.BinDir+string(os.PathListSeparator)+os.Getenv("PATH"))
-	browser.Run(t, "approval.mjs", browser.StartConsole(t, command), nil)
+	browse := func(script string) {
+		command := exec.CommandContext(t.Context(), filepath.Join(env.BinDir, "kubectl"), "fieldplane", "console", "-n", f.namespace)
+		command.Env = append(os.Environ(), "KUBECONFIG="+env.Cluster.Kubeconfig(),
+			"PATH="+env.BinDir+string(os.PathListSeparator)+os.Getenv("PATH"))
+		browser.Run(t, script, browser.StartConsole(t, command), nil)
+	}
+	browse("approval.mjs")
 	approved := f.waitForRunning(t, "control")
 	sync()
+	assert.Equal(t, approved.Spec, f.get(t, "control").Spec)
+
+	require.NoError(t, env.Plugin(t.Context(), f.namespace, "machine", "withdraw", found.Name, "--yes").Run())
+	browse("withdrawn.mjs")
 	assert.Equal(t, approved.Spec, f.get(t, "control").Spec)
 }

@@ -198,12 +198,12 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 	if c.beginsManualRun() {
 		command.Spec.ManualFor = &metav1.Duration{Duration: c.manualFor}
 	}
-	lastProblem := ""
+	reported := map[string]bool{}
 	return command.Send(ctx, func(err error) {
-		if err != nil && err.Error() != lastProblem {
-			lastProblem = err.Error()
+		if err != nil && !reported[err.Error()] {
+			reported[err.Error()] = true
 			c.progress.End()
-			c.Warn("no response yet (%s). Retrying with the same id, so the command is executed only once.", lastProblem)
+			c.Warn("no response yet (%s). Retrying with the same id, so the command is executed only once.", err)
 			if c.command.Stops() {
 				c.Warn(StopLocally)
 			}

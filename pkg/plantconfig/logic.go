@@ -83,6 +83,20 @@ func StepsIn(unit *v1alpha1.Unit, state isa88.State) []v1alpha1.Step {
 	return unit.Spec.Sequences.Steps(v1alpha1.UnitState(state).Sequence())
 }
 
+// TagsOfStep returns the tags that a step writes or waits for.
+func TagsOfStep(step v1alpha1.Step) []string {
+	var tags []string
+	if step.Write != nil {
+		tags = append(tags, step.Write.Tag)
+	}
+	if step.Until != nil {
+		for _, comparison := range step.Until.Comparisons() {
+			tags = append(tags, comparison.Tag, comparison.LimitTag())
+		}
+	}
+	return slices.DeleteFunc(tags, func(tag string) bool { return tag == "" })
+}
+
 // WritesTag reports whether one of the steps writes a tag, given as CONTROLMODULE/TAG.
 func WritesTag(steps []v1alpha1.Step, tag string) bool {
 	return slices.ContainsFunc(steps, func(step v1alpha1.Step) bool { return step.Write != nil && step.Write.Tag == tag })

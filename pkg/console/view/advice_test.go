@@ -36,6 +36,29 @@ func TestPageOffersOnlyThePossibleStep(t *testing.T) {
 }
 
 // Req: E-13
+func TestOverrideWarnsOfDeviceThatSequenceNeeds(t *testing.T) {
+	for failed, want := range map[string]string{
+		"meter": "The sequence needs mixing/meter. If meter does not work by that step, START fails, and the Unit is held.",
+		"lamp":  "",
+	} {
+		unit := mixer("mixing", plugintest.InState(physical.UnitIdle), func(u *physical.Unit) {
+			u.Spec.Sequences = &physical.Sequences{Start: []physical.Step{
+				{Write: &physical.WriteStep{Tag: "mixing/contactor", Value: "1"}},
+				{Until: &physical.UntilStep{TagCondition: physical.TagCondition{Tag: "mixing/meter", Above: new(1.)}}},
+			}}
+			u.Status.Blockers = []physical.UnitBlocker{{Reason: physical.ReasonDeviceLost, Object: failed, Overridable: true}}
+		})
+		s := plantOf(unit, wire("mixing", "contactor", "meter", "lamp"))
+		s.Permissions = access.Permissions{access.Command: {All: true}, access.Start: {All: true}}
+		var warnings string
+		for _, command := range unitHeadOf(s, alarmsOf(s), "mixing", now).Commands {
+			warnings += command.Warning
+		}
+		assert.Equal(t, want, warnings, failed)
+	}
+}
+
+// Req: E-13
 func TestFormWarnsOfCommandThatIsNotAdvised(t *testing.T) {
 	for advised, warns := range map[physical.UnitCommandName]bool{physical.CommandStop: true, physical.CommandRestart: false} {
 		page := pageOf([]access.Permission{access.Command, access.Start}, func(u *physical.Unit) {

@@ -148,6 +148,7 @@ func unitHeadOf(s *snapshot.Site, a *alarms, name string, now time.Time) UnitHea
 	// the parameters, and not their current values.
 	for _, command := range commandsOf(withTexts(s, unit)) {
 		if maySend(s, unit, physical.UnitCommandName(command.Name), command.Manual) {
+			command.Warning = cmp.Or(command.Warning, overrideWarning(s, unit, command))
 			head.Commands = append(head.Commands, command)
 		}
 	}

@@ -2,6 +2,7 @@ package view
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -86,6 +87,25 @@ func automaticCommand(unit *physical.Unit, name isa88.Command, next isa88.State)
 		command.Warning = string(name) + " is not the advised next step. " + plantconfig.AdvisedSteps(unit)
 	}
 	return command
+}
+
+// overrideWarning returns the warning for an override of a failed device that the sequence of the command needs, or "".
+func overrideWarning(s *snapshot.Site, unit *physical.Unit, command AllowedCommand) string {
+	if !command.Overridable || command.Manual {
+		return ""
+	}
+	next, _ := isa88.Next(isa88.State(unit.Status.State), isa88.Command(command.Name))
+	for _, step := range plantconfig.StepsIn(unit, next) {
+		for _, tag := range plantconfig.TagsOfStep(step) {
+			device := s.Declarations(unit.Name)[tagReference(tag)].IOModule
+			hasFailed := func(b physical.UnitBlocker) bool { return frontend.IsDeviceFailure(b) && b.Object == device }
+			if slices.ContainsFunc(unit.Status.Blockers, hasFailed) {
+				return fmt.Sprintf("The sequence needs %s. If %s does not work by that step, %s fails, and the Unit is held.",
+					tag, device, command.Name)
+			}
+		}
+	}
+	return ""
 }
 
 // manualCommandsOf returns the manual forms of commands, which the server lists in status.advice. A manual START or RESTART begins a run

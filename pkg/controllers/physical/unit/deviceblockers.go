@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
 // This file finds the blockers in the devices that a Unit requires.
@@ -32,37 +33,25 @@ func (b *statusBuilder) moduleBlockersOf(c *v1alpha1.UnitCommandRecord) []v1alph
 	return all
 }
 
-// unusableTag returns the first tag of a device that the sequence of a command needs, but cannot write or read now, or "".
+// unusableTag returns the tag of an unresponsive device at which the sequence of a command is certain to fail, or "". Only the first
+// write counts, because it may switch the device on. A step that waits for the device also gives it time to return.
 func (b *statusBuilder) unusableTag(c *v1alpha1.UnitCommandRecord, device string) string {
 	sequences := sequencesOf(c)
-	if len(sequences) == 0 {
+	if len(sequences) == 0 || b.moduleNamed(device).connection.responds {
 		return ""
 	}
-	responds := b.moduleNamed(device).connection.responds
+	atDevice := func(tag string) bool { return b.tagOf(tag).IOModuleRef.Name == device }
 	// Leave out the complete sequence, because the device may have returned by the end of the run.
 	for _, step := range b.unit.Spec.Sequences.Declared(sequences[0]) {
-		for _, tag := range tagsOfStep(step) {
-			lacksValue := step.Until != nil && slices.Contains(b.outlook().BadQualityTags, tag)
-			if b.tagOf(tag).IOModuleRef.Name == device && (!responds || lacksValue) {
-				return tag
-			}
+		usesDevice := slices.ContainsFunc(plantconfig.TagsOfStep(step), atDevice)
+		switch {
+		case step.Write != nil && usesDevice:
+			return step.Write.Tag
+		case step.Write != nil, usesDevice:
+			return ""
 		}
 	}
 	return ""
-}
-
-// tagsOfStep returns the tags that a step writes or waits for.
-func tagsOfStep(step v1alpha1.Step) []string {
-	var tags []string
-	if step.Write != nil {
-		tags = append(tags, step.Write.Tag)
-	}
-	if step.Until != nil {
-		for _, comparison := range step.Until.Comparisons() {
-			tags = append(tags, comparison.Tag, comparison.LimitTag())
-		}
-	}
-	return slices.DeleteFunc(tags, func(tag string) bool { return tag == "" })
 }
 
 // describeUselessOverride returns the end of the refusal for an override that cannot ignore a device, or "".

@@ -55,6 +55,14 @@ func adviceEvents() []phrase[eventFunc] {
 			run := []v1alpha1.Step{{Write: &v1alpha1.WriteStep{Tag: "pump/run", Value: "true"}}}
 			s.unit.Spec.Sequences = &v1alpha1.Sequences{Start: run, Restart: run}
 		}},
+		{"sequences first open the valve", func(s *scene, _ []string) {
+			s.prependStep(v1alpha1.Step{Write: &v1alpha1.WriteStep{Tag: "tank/drain", Value: "true"}})
+		}},
+		{"sequences first wait for TEXT", func(s *scene, args []string) {
+			condition := v1alpha1.TagCondition{Tag: args[0], Below: new(1.)}
+			timeout := &scalar.Duration{Duration: time.Minute}
+			s.prependStep(v1alpha1.Step{Until: &v1alpha1.UntilStep{TagCondition: condition, Timeout: timeout}})
+		}},
 		{"readings: TEXT", func(s *scene, args []string) {
 			name, finding, _ := strings.Cut(args[0], " ")
 			names := []string{name}
@@ -141,4 +149,11 @@ func (s *scene) checkAdvice() string {
 		}
 	}
 	return ""
+}
+
+// prependStep puts a step before those of the start and restart sequences.
+func (s *scene) prependStep(step v1alpha1.Step) {
+	sequences := s.unit.Spec.Sequences
+	sequences.Start = append([]v1alpha1.Step{step}, sequences.Start...)
+	sequences.Restart = sequences.Start
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -55,7 +56,7 @@ func (r *Plugin) validateParameters(ctx context.Context, a admission.Attributes)
 		withValue := check([]v1alpha1.ParameterValue{parameter})
 		if added := addedErrors(withoutValue, withValue); len(added) > 0 {
 			errs = append(errs, field.Invalid(field.NewPath("spec", "parameters").Index(i).Child("value"),
-				v1alpha1.FormatNumber(parameter.Value), fmt.Sprintf("does not fit %s of the Unit: %s", added[0].Field, added[0].Detail)))
+				v1alpha1.FormatNumber(parameter.Value), describeMisfit(parameter.Name, added[0], config.Logic.References())))
 		}
 	}
 	switch {
@@ -65,4 +66,16 @@ func (r *Plugin) validateParameters(ctx context.Context, a admission.Attributes)
 		return apierrors.NewInvalid(v1alpha1.Kind("UnitCommand"), unit.Name, errs)
 	}
 	return nil
+}
+
+// describeMisfit returns why a parameter's value is refused. It names the tag instead of the field of the Unit, which operators do not see.
+func describeMisfit(parameter string, err *field.Error, references []plantconfig.Reference) string {
+	target := "the Unit"
+	for _, r := range references {
+		if r.Parent != nil && strings.HasPrefix(err.Field, r.Parent.String()+".") {
+			target = "tag " + r.Tag.Path()
+			break
+		}
+	}
+	return fmt.Sprintf("parameter %s does not fit %s: %s", parameter, target, err.Detail)
 }

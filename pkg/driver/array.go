@@ -6,6 +6,10 @@ import (
 	"strings"
 )
 
+// ReasonElementsListed is the Problem of a listed array whose elements are channels of their own. Their indexes need not begin with 0, so
+// an index that is added to the array's address may select another element.
+const ReasonElementsListed Reason = "ElementsListed"
+
 // shape matches the end of a DeviceType that ArrayType has written. It does not match the name of a type, such as STRING[20].
 var shape = regexp.MustCompile(`\[(1?|\d*(?:,\d*)+)\]$`)
 

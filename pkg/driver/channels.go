@@ -35,10 +35,13 @@ type ChannelInfo struct {
 	Range *Range `json:"range,omitempty"`
 	// Declared is true if the IOModule's specification has the channel.
 	Declared bool `json:"declared,omitempty"`
-	// Problem is set if the device refuses the channel. Message explains it.
+	// Problem is set if the device refuses the channel, or is ReasonElementsListed. Message explains it.
 	Problem Reason `json:"problem,omitempty"`
 	Message string `json:"message,omitempty"`
 }
+
+// Refused reports whether the device refuses the channel.
+func (c ChannelInfo) Refused() bool { return c.Problem != "" && c.Problem != ReasonElementsListed }
 
 // ChannelList has the channels of a device in a fixed order.
 type ChannelList struct {

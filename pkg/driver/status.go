@@ -16,7 +16,7 @@ func StatusOf(err *Error) StatusCode {
 	switch {
 	case err == nil:
 		return StatusGood
-	case err.Reason == ReasonConfigurationError || err.Reason == ReasonNotSupported:
+	case err.Reason == ReasonConfigurationError, err.Reason == ReasonNotSupported, err.Reason == ReasonElementsListed:
 		// Modbus exceptions 1 to 3, or a tag that does not exist or has another type. The user must correct the configuration, not the
 		// link.
 		return StatusBadConfigurationError

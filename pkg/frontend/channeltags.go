@@ -51,6 +51,8 @@ func ChannelType(channel physical.ModuleChannel) string {
 func (p Pick) Obstacle() string {
 	channel := p.Channel
 	switch {
+	case channel.Problem == string(driver.ReasonElementsListed):
+		return "its elements are listed as channels, so select those"
 	case channel.Problem != "":
 		return "the device refuses it"
 	case channel.Access == physical.AccessWrite && p.SafeValue == nil:

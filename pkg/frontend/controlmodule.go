@@ -102,7 +102,11 @@ func (r TagRequest) controlModule() (part *physical.ControlModule, notes []strin
 // setName gives the ControlModule the user's name, or the first of NAME, NAME-2, NAME-3 and so on that replaces nothing. It returns a
 // sentence about the result.
 func (r TagRequest) setName(ctx context.Context, part *physical.ControlModule) (string, error) {
-	base := r.Name
+	writer, err := r.existingWriter(ctx, part)
+	if err != nil {
+		return "", err
+	}
+	base := cmp.Or(r.Name, writer)
 	if base == "" {
 		base = r.defaultName(ctx, part)
 	}
@@ -130,13 +134,49 @@ func (r TagRequest) setName(ctx context.Context, part *physical.ControlModule) (
 					existing.Name, existing.Spec.UnitRef.Name),
 				"Change --name, or edit that ControlModule.")
 		case r.Unit != "" && part.Spec.Tags[0].SafeValue != nil:
-			// A second ControlModule could give an output two safe values.
+			// The user may have forgotten to repeat the safe values of the existing one.
 			return "", NewError(
 				fmt.Sprintf("the manifest would remove settings of ControlModule %s of Unit %s", existing.Name, existing.Spec.UnitRef.Name),
 				"Repeat each --safe-value, or edit that ControlModule. For a second one, add --name.")
 		}
 		part.Name = withSuffix(base, strconv.Itoa(n))
 	}
+}
+
+// existingWriter returns the name of the ControlModule that already writes outputs of the new one, or "". A second writer would block
+// START, so it returns an error unless the new ControlModule can extend that one.
+func (r TagRequest) existingWriter(ctx context.Context, part *physical.ControlModule) (name string, err error) {
+	outputs := map[string]bool{}
+	for _, tag := range part.Spec.Tags {
+		if tag.SafeValue != nil {
+			outputs[sourceOf(tag)] = true
+		}
+	}
+	if len(outputs) == 0 {
+		return "", nil
+	}
+	stored, err := r.Client.PhysicalV1alpha1().ControlModules(r.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return "", Explain(err, "check that no other tag writes the outputs", "list on controlmodules, as in the ClusterRole "+ViewRole)
+	}
+	writesOutput := func(tag physical.Tag) bool {
+		writes := tag.Access.Writable() || tag.SafeValue != nil
+		return writes && tag.IOModuleRef.Name == r.Module && outputs[sourceOf(tag)]
+	}
+	for _, existing := range stored.Items {
+		i := slices.IndexFunc(existing.Spec.Tags, writesOutput)
+		if i < 0 {
+			continue
+		}
+		if mayHaveName := cmp.Or(name, r.Name, existing.Name) == existing.Name; !mayHaveName || !extends(part, &existing) {
+			return "", NewError(
+				fmt.Sprintf("ControlModule %s of Unit %s already writes %s, and an output can have only one writer",
+					existing.Name, existing.Spec.UnitRef.Name, Clean(existing.Spec.Tags[i].Name)),
+				"Remove that --safe-value, or edit that ControlModule. To extend it, keep its name, Unit, channels and safe values.")
+		}
+		name = existing.Name
+	}
+	return name, nil
 }
 
 // defaultName returns a name that does not depend on the order of the tags, or on their safe values.

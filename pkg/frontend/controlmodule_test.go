@@ -15,6 +15,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/validation/manifest"
 )
 
@@ -45,6 +46,8 @@ func TestElementsOfArraysBecomeTags(t *testing.T) {
 	declared := physical.ModuleChannel{Name: "t", Address: "holding:9[0]", DataType: physical.DataTypeInt16, Count: 2}
 	grid := discovered("G", "G[0,0]", "INT[2,2]", 4)
 	long := discovered("L", "L[0]", "DINT", 1<<30)
+	withNodes := discovered("T", "ns=3;s=T", "String", 10)
+	withNodes.Problem = string(driver.ReasonElementsListed)
 	for _, test := range []struct {
 		channel physical.ModuleChannel
 		// want has the channel or address of each tag. problem is a part of the error, or of the reason why there is none.
@@ -57,6 +60,8 @@ func TestElementsOfArraysBecomeTags(t *testing.T) {
 		{grid, "", "string[2,2]", "G[0,0] G[0,1] G[1,0] G[1,1]", ""},
 		{grid, "1, 0 - 1  0,0", "string[2,2]", "G[1,0] G[1,1] G[0,0]", ""},
 		{grid, "3", "string[2,2]", "", "such as 0-1,0-1"},
+		{withNodes, "", "string[10]", "", "listed as channels, so select those"},
+		{withNodes, "0-1", "string[10]", "", "listed as channels, so select those"},
 		{long, "", "string[1073741824]", "", "does not fit"},
 		{long, "7-8, 5000 7", "string[1073741824]", "L[7] L[8] L[5000]", ""},
 		{long, "x", "string[1073741824]", "", `L[1073741824] has no elements "x": write indexes such as 0-9`},
@@ -150,6 +155,36 @@ func TestManifestReplacesNoObject(t *testing.T) {
 		}
 		assert.Equal(t, test.want, strings.Join(names, " "), test.says)
 		assert.Contains(t, fmt.Sprint(plan.Notes, err), test.says)
+	}
+}
+
+// Req: F-07, S-16
+func TestOutputGetsNoSecondWriter(t *testing.T) {
+	// The first channel is the output.
+	withOutput := func(names string, existing ...runtime.Object) TagRequest {
+		request := requestFor(names, existing...)
+		request.Picks[0].SafeValue = new("0")
+		request.MayExtend = true
+		return request
+	}
+	writer := planned(t, withOutput("a b"))
+	assert.Equal(t, writer.Name, planned(t, withOutput("a b c", writer)).Name)
+	assert.NotEqual(t, writer.Name, planned(t, withOutput("b a c", writer)).Name, "another output")
+	otherDevice := withOutput("a", writer)
+	otherDevice.Module = "drive"
+	assert.NotEqual(t, writer.Name, planned(t, otherDevice).Name)
+
+	otherName := withOutput("a b c", writer)
+	otherName.Name = "other"
+	otherUnit := withOutput("a b", writer)
+	otherUnit.Unit = "press"
+	second := planned(t, withOutput("c"))
+	second.Name = "a-second"
+	twoWriters := withOutput("a b c", writer, second)
+	twoWriters.Picks[2].SafeValue = new("0")
+	for _, request := range []TagRequest{withOutput("a c", writer), otherName, otherUnit, twoWriters} {
+		_, err := request.Plan(t.Context())
+		assert.ErrorContains(t, err, "ControlModule "+writer.Name+" of Unit oven already writes a")
 	}
 }
 

@@ -93,7 +93,7 @@ func (c *catalogue) put(m device.Module, generation int64, list driver.ChannelLi
 	return probeapi.ChannelSummary{Revision: l.revision, Count: len(list.Items), Refused: l.refused, Truncated: list.Truncated}
 }
 
-// truncateList cuts a list to the available bytes. It returns the remaining size, and how many remaining channels have a problem.
+// truncateList cuts a list to the available bytes. It returns the remaining size, and how many remaining channels are refused.
 func truncateList(list *driver.ChannelList, available int) (total, refused int) {
 	for i := range list.Items {
 		size := sizeOf(&list.Items[i])
@@ -103,7 +103,7 @@ func truncateList(list *driver.ChannelList, available int) (total, refused int) 
 			break
 		}
 		total += size
-		if list.Items[i].Problem != "" {
+		if list.Items[i].Refused() {
 			refused++
 		}
 	}

@@ -57,7 +57,11 @@ func applyDeclaration(item *driver.ChannelInfo, d *v1alpha1.Channel) {
 	if d.Access != "" {
 		item.Access = driver.Access(d.Access)
 	}
-	if d.Count != nil {
+	switch hasKnownLength := item.Dimensions() != nil && item.Count > 0; {
+	case d.Count != nil && hasKnownLength:
+		// An element must exist both in the declaration and on the device.
+		item.Count = min(item.Count, int(*d.Count))
+	case d.Count != nil:
 		item.Count = int(*d.Count)
 	}
 	if r := ptr.Deref(d.Range, v1alpha1.ValueRange{}); r.Low != nil && r.High != nil {

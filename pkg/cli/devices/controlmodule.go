@@ -16,9 +16,10 @@ func (c channelsCommand) printControlModule(ctx context.Context, all *v1alpha1.I
 	if err != nil {
 		return err
 	}
+	wholeDevice := strings.Trim(c.filter, "*") == "" && len(c.channels) == 0
 	manifest, err := frontend.TagRequest{
 		Target: c.Target, Module: c.module, Picks: picks, Unit: c.unit, OmitUnit: c.omitUnit,
-		Name: c.name, WholeDevice: strings.Trim(c.filter, "*") == "" && len(c.channels) == 0, MayExtend: true,
+		Name: c.name, WholeDevice: wholeDevice, MayExtend: true,
 	}.Plan(ctx)
 	if err != nil {
 		return err
@@ -28,6 +29,9 @@ func (c channelsCommand) printControlModule(ctx context.Context, all *v1alpha1.I
 	}
 	for _, note := range manifest.Notes {
 		fmt.Fprintln(c.ErrOut, note)
+	}
+	if wholeDevice && c.name == "" {
+		fmt.Fprintln(c.ErrOut, "A second manifest of this device needs --name. Otherwise it can replace this one.")
 	}
 	if len(c.safeValues) == 0 {
 		fmt.Fprintln(c.ErrOut, "All tags are read-only, so HOLD writes nothing. For each output, add --safe-value CHANNEL=VALUE.")

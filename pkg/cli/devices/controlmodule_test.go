@@ -34,7 +34,7 @@ func printTags(t *testing.T, s *plugintest.Session, flags ...string) *plugintest
 
 // Req: F-07
 func TestOnlyMissingUnitIsPrinted(t *testing.T) {
-	printTags(t, newSession()).WantOK(t)
+	assert.Contains(t, printTags(t, newSession()).WantOK(t).ErrOut, "A second manifest of this device needs --name")
 	assert.NotContains(t, printTags(t, newSession(plugintest.Mixer())).WantOK(t).Out, "kind: Unit")
 
 	s := newSession()
@@ -55,7 +55,7 @@ func TestSecondManifestRemovesNoSetting(t *testing.T) {
 	}
 	assert.Equal(t, "dosing", printedBy(again(&first, "--safe-value", "pump=true", "--safe-value", "discharge=0")).Name)
 	assert.Equal(t, "dosing-2", printedBy(again(&first)).Name)
-	assert.Equal(t, "dosing-2", printedBy(again(&first, "--unit=", "--safe-value", "pump=false")).Name)
+	again(&first, "--unit=", "--safe-value", "pump=false").WantRefused(t)
 	again(&first, "--safe-value", "discharge=0").WantRefused(t)
 
 	for _, edit := range []func(*v1alpha1.ControlModuleSpec){

@@ -85,6 +85,9 @@ func ExplainChannels(channels []physical.ModuleChannel) {
 	for i := range channels {
 		channel := &channels[i]
 		switch {
+		case channel.Problem == string(driver.ReasonElementsListed):
+			// This is no fault. The row shows why the array gets no tags.
+			channel.Problem = ""
 		case channel.Problem != "":
 			// So far, Problem has the reason code of the refusal. Find the status that a value gets if a device responds with this reason.
 			status := driver.StatusOf(&driver.Error{Reason: driver.Reason(channel.Problem), Responded: true})

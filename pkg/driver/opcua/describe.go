@@ -80,6 +80,10 @@ func describe(ctx context.Context, b *browser, all []variable) ([]driver.Channel
 		if item.DeviceType != "" {
 			item.DeviceType = driver.ArrayType(item.DeviceType, lengths(s, ranks[i]))
 		}
+		if all[arrays[i]].hasElementNodes && item.Problem == "" {
+			item.Problem = driver.ReasonElementsListed
+			item.Message = "the server has a node for each element, and may not count them from 0: use those nodes"
+		}
 	}
 	return items, b.units(ctx, all, items)
 }

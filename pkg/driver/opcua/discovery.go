@@ -33,6 +33,8 @@ type variable struct {
 	path string
 	// properties are the nodes of the range and the unit, in the order of propertyNames.
 	properties [len(propertyNames)]nodeID
+	// hasElementNodes is true if the server has nodes for the elements, as an S7-1500 and CODESYS do.
+	hasElementNodes bool
 	// declared is the channel that the IOModule declares for this node, or nil.
 	declared *driver.Channel
 }
@@ -169,7 +171,7 @@ func (d *device) verifyParts(ctx context.Context, items []driver.ChannelInfo) er
 		if err != nil || !item.Declared {
 			continue
 		}
-		mayBePart := item.Problem != "" && a.Shorter() != nil
+		mayBePart := item.Refused() && a.Shorter() != nil
 		if a.Parts != nil || mayBePart {
 			channels = append(channels, driver.Channel{Name: item.Name, Address: item.Address, DataType: item.DataType})
 			itemIndexes = append(itemIndexes, i)

@@ -217,6 +217,26 @@ func TestStringsInLatin1KeepTheirCharacters(t *testing.T) {
 	})
 }
 
+// Req: P-06
+func TestArrayWithElementNodesIsMarked(t *testing.T) {
+	variables := []opcuatest.Variable{
+		{Path: "T", Value: []int32{1, 2}}, {Path: "T2", Value: []int32{1, 2}},
+		{Path: "T[1]", Value: int32(1)}, {Path: "T[2]", Value: int32(2)},
+	}
+	inPlant(t, 0, opcuatest.Options{Variables: variables}, func(t *testing.T, p *plant) {
+		// The limit 2 leaves out the elements.
+		for _, limit := range []int{0, 2} {
+			list, err := p.device.Channels(t.Context(), limit)
+			require.NoError(t, err)
+			require.Equal(t, "T", list.Items[0].Name)
+			for _, item := range list.Items {
+				assert.Equal(t, item.Name == "T", item.Problem == driver.ReasonElementsListed, "%+v", item)
+				assert.False(t, item.Refused(), item.Name)
+			}
+		}
+	})
+}
+
 // Req: F-12
 func TestLongArrayDoesNotHideTheNamespaces(t *testing.T) {
 	inPlant(t, 2, opcuatest.Options{}, func(t *testing.T, p *plant) {

@@ -44,12 +44,13 @@ func search(ctx context.Context, b *browser, limit int) (all []variable, truncat
 	until := time.Now().Add(searchTimeout)
 	// Mark the Server object as visited, so that the search skips the diagnostics of the server itself.
 	state := searchState{limit: limit, visited: map[nodeID]struct{}{numeric(nodeObjects): {}, numeric(nodeServer): {}}}
+	state.arraysWithNodes = map[nodeID]bool{}
 	level := []visit{{node: numeric(nodeObjects), variable: noVariable}}
 	for depth := 0; len(level) > 0; depth++ {
 		var next []visit
 		for part := range slices.Chunk(level, browseSlice) {
 			if time.Now().After(until) || b.receivedBytes() > maxBrowsed {
-				return state.variables, true, nil
+				return state.result(), true, nil
 			}
 			nodes := make([]nodeID, len(part))
 			for i, v := range part {
@@ -75,7 +76,7 @@ func search(ctx context.Context, b *browser, limit int) (all []variable, truncat
 		}
 		level = next
 	}
-	return state.variables, state.truncated, nil
+	return state.result(), state.truncated, nil
 }
 
 // searchState is what a search has found so far.
@@ -84,8 +85,26 @@ type searchState struct {
 	limit     int
 	variables []variable
 	visited   map[nodeID]struct{}
+	// arraysWithNodes has s=T if the server has a node such as s=T[1], even if a limit has left out that node.
+	arraysWithNodes map[nodeID]bool
 	// truncated is true if a node was left out because of a limit.
 	truncated bool
+}
+
+// result returns the variables that the search has found.
+func (s *searchState) result() []variable {
+	for i := range s.variables {
+		s.variables[i].hasElementNodes = s.arraysWithNodes[s.variables[i].node]
+	}
+	return s.variables
+}
+
+// recordElement remembers the array of a node that is named like an element.
+func (s *searchState) recordElement(node nodeID) {
+	if array, _, ok := strings.CutLast(node.Text, "["); ok && node.Kind == 's' && len(s.arraysWithNodes) < maxVisited {
+		node.Text = array
+		s.arraysWithNodes[node] = true
+	}
 }
 
 // recordProperty remembers a property if it has the range or the unit of a variable. A property never becomes a channel itself.
@@ -103,6 +122,7 @@ func (s *searchState) addChild(parent visit, r reference, depth int) (child visi
 	if _, ok := s.visited[r.target]; ok {
 		return visit{}, false
 	}
+	s.recordElement(r.target)
 	if depth >= maxLevels || len(s.visited) >= maxVisited {
 		s.truncated = true
 		return visit{}, false

@@ -102,7 +102,7 @@ type ModuleChannel struct {
 	// +optional
 	// +k8s:optional
 	DataType DataType `json:"dataType,omitempty" protobuf:"bytes,3,opt,name=dataType,casttype=DataType"`
-	// Native type name on the device.
+	// Native type name on the device. An array adds its dimensions, as in INT[2,3], or [] if its length is unknown.
 	// +optional
 	// +k8s:optional
 	DeviceType string `json:"deviceType,omitempty" protobuf:"bytes,4,opt,name=deviceType"`

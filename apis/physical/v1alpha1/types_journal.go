@@ -122,7 +122,7 @@ const (
 	RecordInterlock RecordType = "Interlock"
 	// RecordStep: the runtime has executed a sequence step.
 	RecordStep RecordType = "Step"
-	// RecordStop: the runtime has written safe values or repeated a stop command, or a device has refused such a write.
+	// RecordStop: the runtime has written safe values, repeated a stop command or delivered a pending stop, or a device has refused that.
 	RecordStop RecordType = "Stop"
 	// RecordWrite: a user wrote a value to a tag.
 	RecordWrite RecordType = "Write"

@@ -196,10 +196,15 @@ func (p actionPlant) effects(t *testing.T) map[string]int {
 //
 // Req: U-03, U-04, S-13
 func TestConsoleReportsTrueOutcomeOfEachAction(t *testing.T) {
-	t.Parallel()
 	for name, delay := range map[string]time.Duration{"quick": 0, "4s": 4 * time.Second, "8s": 8 * time.Second, "never": never} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			if name == "4s" {
+				testkit.Nightly(t, "the cases quick and 8s")
+			}
+			// Two browsers are all that two cores can bear.
+			if delay > 4*time.Second {
+				t.Parallel()
+			}
 			p := newActionPlant(t)
 			kubeconfig, slow := slowKubeconfig(t, delay)
 			link := browser.StartConsole(t, env.Plugin(t.Context(), p.name, "console", "--kubeconfig", kubeconfig))

@@ -89,7 +89,7 @@ await run(async page => {
   await open(`machines/${given.stranger}`)
   await ask('Reject', 'Reject…', 'Reject')
   await open(`machines/${given.new}`)
-  await page.getByLabel('worker').check()
+  await page.getByRole('radio', { name: 'worker' }).check()
   await page.getByLabel('/dev/').first().check()
   await button('Review').click()
   await click('Approve', button('Approve'))

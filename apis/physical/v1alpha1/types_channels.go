@@ -127,11 +127,11 @@ type ModuleChannel struct {
 	// +optional
 	// +k8s:optional
 	Source ChannelSource `json:"source,omitempty" protobuf:"bytes,16,opt,name=source,casttype=ChannelSource"`
-	// Machine-readable reason why the device rejects this channel. Absent if the device accepts it.
+	// Machine-readable reason why the device rejects this channel, or ElementsListed for an array whose elements are channels too.
 	// +optional
 	// +k8s:optional
 	Problem string `json:"problem,omitempty" protobuf:"bytes,10,opt,name=problem"`
-	// Human-readable explanation of why the device rejects this channel.
+	// Human-readable explanation of the problem.
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,11,opt,name=message"`

@@ -5,6 +5,9 @@ import type { Admission } from './model'
 // The plugin serves the page without TLS.
 export const shared = location.protocol === 'https:'
 
+// admissionTimeout is how long the console may take to admit a page. It asks the cluster, which may be slow.
+export const admissionTimeout = 40_000
+
 const noResponse = 'The console does not respond. This page keeps trying.'
 
 // admission is the last response of the console, and unavailable explains a missing connection.
@@ -50,7 +53,7 @@ function nameOf(token: string) {
 
 // enrol makes this browser the offered station, and returns the reason if that fails.
 export async function enrol() {
-  const refusal = await ask({ method: 'POST', body: stationToken }).then(
+  const refusal = await ask(admissionTimeout, { method: 'POST', body: stationToken }).then(
     ({ answer }) => answer.refusal,
     () => 'The console does not respond. Try again.',
   )
@@ -58,21 +61,26 @@ export async function enrol() {
   return refusal ?? ''
 }
 
-async function ask(request: RequestInit = {}) {
-  const response = await fetch('/account', { ...request, signal: AbortSignal.timeout(15_000) })
+async function ask(patience: number, request: RequestInit = {}) {
+  const response = await fetch('/account', { ...request, signal: AbortSignal.timeout(patience) })
   return { answer: (await response.json()) as Admission, decided: response.ok }
 }
+
+let failed = false
 
 // admit returns whether the page may connect.
 export async function admit(): Promise<'yes' | 'no' | 'unknown'> {
   try {
-    const { answer, decided } = await ask()
+    // A node that has lost its power must not delay the first attempt. After a failure, allow for a slow cluster.
+    const { answer, decided } = await ask(failed ? admissionTimeout : 15_000)
+    failed = false
     if (admission.value && admission.value.version !== answer.version) location.reload()
     // A station must not leave for a login because the cluster is away.
     admission.value = decided ? answer : { ...answer, refusal: undefined }
     unavailable.value = decided ? 'Connecting.' : answer.refusal!
     return !decided ? 'unknown' : answer.refusal ? 'no' : 'yes'
   } catch {
+    failed = !failed
     unavailable.value = noResponse
     return 'unknown'
   }

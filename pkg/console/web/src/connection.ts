@@ -1,6 +1,6 @@
 // The connection to the console. It keeps what the console sent, and knows whether that is current.
 import { batch, computed, signal, type Signal } from '@preact/signals'
-import { admit, onLogin, shared, unavailable } from './admission'
+import { admissionTimeout, admit, onLogin, shared, unavailable } from './admission'
 import { loggedIn, login } from './login'
 import type { Action, Frame, Place, Reply, Request, Update } from './model'
 
@@ -140,7 +140,9 @@ export async function connect() {
   // Seconds are counted, because a busy or sleeping page has not waited for the console.
   let idleFor = 0
   opening.addEventListener('message', () => (idleFor = 0))
-  const watchdog = setInterval(() => (idleFor += 1000) > deadTimeout && shared && disconnect(0), 1000)
+  const limit = () => (opening.readyState === WebSocket.CONNECTING ? admissionTimeout : deadTimeout)
+  opening.addEventListener('open', () => (idleFor = 0))
+  const watchdog = setInterval(() => (idleFor += 1000) > limit() && shared && disconnect(0), 1000)
   disconnect = delay => {
     disconnect = () => {}
     clearInterval(watchdog)

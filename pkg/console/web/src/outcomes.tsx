@@ -59,7 +59,8 @@ function Outcome({ of: life }: { of: Life }) {
   const failed = hasFailed(status)
   const unconfirmed = isUnconfirmedStop(life)
   const needless = unconfirmed && showsStopped(life)
-  useEffect(() => void (needless && failed && dismiss(life)), [needless, failed])
+  const obsolete = needless && !mayBeExecuted(life)
+  useEffect(() => void (obsolete && dismiss(life)), [obsolete])
   const text = failed && textOf(life)
   const urgent = failed || (unconfirmed && !needless)
   return (

@@ -66,21 +66,17 @@ async function ask(patience: number, request: RequestInit = {}) {
   return { answer: (await response.json()) as Admission, decided: response.ok }
 }
 
-let failed = false
-
 // admit returns whether the page may connect.
 export async function admit(): Promise<'yes' | 'no' | 'unknown'> {
   try {
-    // A node that has lost its power must not delay the first attempt. After a failure, allow for a slow cluster.
-    const { answer, decided } = await ask(failed ? admissionTimeout : 15_000)
-    failed = false
+    // A node that has lost its power must not delay the next attempt. That one is quicker on a slow cluster too.
+    const { answer, decided } = await ask(15_000)
     if (admission.value && admission.value.version !== answer.version) location.reload()
     // A station must not leave for a login because the cluster is away.
     admission.value = decided ? answer : { ...answer, refusal: undefined }
     unavailable.value = decided ? 'Connecting.' : answer.refusal!
     return !decided ? 'unknown' : answer.refusal ? 'no' : 'yes'
   } catch {
-    failed = !failed
     unavailable.value = noResponse
     return 'unknown'
   }

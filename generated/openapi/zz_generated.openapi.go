@@ -3409,7 +3409,7 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Record type.\n\nPossible enum values:\n - `\"Alarm\"` : an alarm has begun or ended, or a user has acknowledged or shelved it.\n - `\"Approval\"` : a machine was approved or rejected, or its approval was withdrawn.\n - `\"Backup\"` : a backup was taken or has failed, or the store was restored.\n - `\"Command\"` : a command to a Unit, and its outcome.\n - `\"Credential\"` : a cluster certificate was issued to a user.\n - `\"Device\"` : an IOModule has a new state.\n - `\"Edit\"` : an object was created, changed or deleted.\n - `\"Export\"` : a user read the journal.\n - `\"Gap\"` : records between occurredAt and until may be missing.\n - `\"Hold\"` : a hold has a new cause, or a failed stop has begun or ended.\n - `\"Interlock\"` : an interlock has tripped or cleared, or a tripped interlock was disarmed.\n - `\"Machine\"` : a machine has a new phase, or its operation a new step.\n - `\"Override\"` : a timed override has begun or ended.\n - `\"Run\"` : a run has begun or ended, or its parameters, rules or result were recorded.\n - `\"State\"` : a Unit has a new state.\n - `\"Step\"` : the runtime has executed a sequence step.\n - `\"Stop\"` : the runtime has written safe values or repeated a stop command, or a device has refused such a write.\n - `\"Write\"` : a user wrote a value to a tag.",
+							Description: "Record type.\n\nPossible enum values:\n - `\"Alarm\"` : an alarm has begun or ended, or a user has acknowledged or shelved it.\n - `\"Approval\"` : a machine was approved or rejected, or its approval was withdrawn.\n - `\"Backup\"` : a backup was taken or has failed, or the store was restored.\n - `\"Command\"` : a command to a Unit, and its outcome.\n - `\"Credential\"` : a cluster certificate was issued to a user.\n - `\"Device\"` : an IOModule has a new state.\n - `\"Edit\"` : an object was created, changed or deleted.\n - `\"Export\"` : a user read the journal.\n - `\"Gap\"` : records between occurredAt and until may be missing.\n - `\"Hold\"` : a hold has a new cause, or a failed stop has begun or ended.\n - `\"Interlock\"` : an interlock has tripped or cleared, or a tripped interlock was disarmed.\n - `\"Machine\"` : a machine has a new phase, or its operation a new step.\n - `\"Override\"` : a timed override has begun or ended.\n - `\"Run\"` : a run has begun or ended, or its parameters, rules or result were recorded.\n - `\"State\"` : a Unit has a new state.\n - `\"Step\"` : the runtime has executed a sequence step.\n - `\"Stop\"` : the runtime has written safe values, repeated a stop command or delivered a pending stop, or a device has refused that.\n - `\"Write\"` : a user wrote a value to a tag.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -4041,7 +4041,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModuleChannel(ref common.Reference
 					},
 					"deviceType": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Native type name on the device.",
+							Description: "Native type name on the device. An array adds its dimensions, as in INT[2,3], or [] if its length is unknown.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4084,14 +4084,14 @@ func schema_fieldplane_apis_physical_v1alpha1_ModuleChannel(ref common.Reference
 					},
 					"problem": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Machine-readable reason why the device rejects this channel. Absent if the device accepts it.",
+							Description: "Machine-readable reason why the device rejects this channel, or ElementsListed for an array whose elements are channels too.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Human-readable explanation of why the device rejects this channel.",
+							Description: "Human-readable explanation of the problem.",
 							Type:        []string{"string"},
 							Format:      "",
 						},

@@ -5,6 +5,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/prose"
 )
 
 // Outcome is how an action has ended.
@@ -49,15 +51,21 @@ func replyOf(action *Action, result any, err error) Reply {
 	}
 	reply := Reply{ID: action.ID, Outcome: OutcomeRefused, Error: snapshot.ExplainError(err)}
 	_, reply.Harmless = errors.AsType[harmlessRefusal](err)
-	if snapshot.DescribeOutage(err) != "" && !action.reads() {
-		// The page shows an outcome also after the outage has ended.
-		reply.Error = "The server did not respond."
+	stated, isStated := errors.AsType[outcomeError](err)
+	outage := snapshot.DescribeOutage(err) != "" && !action.reads()
+	switch {
+	case panics.Is(err):
+		return Reply{ID: action.ID, Outcome: OutcomeUnknown, Error: prose.Sentence(err.Error())}
+	case isStated:
+		reply.Outcome = stated.outcome
+	case frontend.IsUnfinished(err):
+		reply.Outcome = OutcomeUnknown
+	case outage:
 		reply.Outcome = OutcomeNotSent
 	}
-	if stated, found := errors.AsType[outcomeError](err); found {
-		reply.Outcome = stated.outcome
-	} else if frontend.IsUnfinished(err) {
-		reply.Outcome = OutcomeUnknown
+	if outage {
+		// Use the past tense, because the page shows an outcome also after the outage.
+		reply.Error = "The server did not respond."
 	}
 	return reply
 }

@@ -250,12 +250,9 @@ func TestErrorsAreExplainedForThePage(t *testing.T) {
 			errors.New("RESTART is refused: pump is Fault")),
 		"The cluster does not respond.":                     context.DeadlineExceeded,
 		"The cluster does not respond: connection refused.": frontend.Explain(refused, "read the Unit", ""),
-		"The cluster does not respond: connection refused. The result is unknown. Check the state before you try again.": &frontend.Error{
-			Problem: "it is unknown: " + refused.Error(), Cause: refused, Unfinished: true,
-		},
-		"The fieldplane server does not respond.": apierrors.NewGenericServerResponse(503, "get", unit, "mixing", "", 0, true),
-		"The Unit has no runtime.":                apierrors.NewServiceUnavailable("the Unit has no runtime"),
-		"The role is missing.":                    frontend.NewError("the role is missing", "Add --role worker"),
+		"The fieldplane server does not respond.":           apierrors.NewGenericServerResponse(503, "get", unit, "mixing", "", 0, true),
+		"The Unit has no runtime.":                          apierrors.NewServiceUnavailable("the Unit has no runtime"),
+		"The role is missing.":                              frontend.NewError("the role is missing", "Add --role worker"),
 	} {
 		assert.Equal(t, want, snapshot.ExplainError(err))
 	}

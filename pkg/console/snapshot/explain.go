@@ -15,15 +15,11 @@ import (
 func ExplainError(err error) string {
 	unfinished := frontend.IsUnfinished(err)
 	switch outage := DescribeOutage(err); {
-	case outage != "" && unfinished:
-		return outage + " The result is unknown. Check the state before you try again."
 	case outage != "":
 		return outage
 	case apierrors.IsUnauthorized(err) && !unfinished:
 		return "The cluster no longer accepts your credentials."
-	case unfinished && apierrors.IsForbidden(err):
-		return "The result is unknown. Check the state. " + explainRefusal(err)
-	case unfinished:
+	case unfinished && !apierrors.IsForbidden(err):
 		return prose.Sentence(frontend.FirstLine(err))
 	default:
 		return explainRefusal(err)

@@ -46,7 +46,7 @@ func TestRefusalsHaveTheWordsOfThePage(t *testing.T) {
 		},
 		{
 			&frontend.Error{Problem: "it is unknown", Cause: forbidden(noCommands), Unfinished: true},
-			"The result is unknown. Check the state. You do not have permission to send commands to this Unit. " +
+			"You do not have permission to send commands to this Unit. " +
 				"Ask your administrator to give ada the role fieldplane-unit-operator.",
 		},
 		{

@@ -167,6 +167,7 @@ func (c *cluster) frame(s *snapshot.Site, annunciation view.Annunciation) view.F
 		Site: s.Namespace, Sites: c.sites, User: c.user, Cluster: c.name, Clusters: c.names, Ready: s.Synced, Denied: s.Denied,
 		Outage: c.currentOutage(), Annunciation: annunciation, AlarmsProblem: s.AlarmsProblem,
 	}
+	f.Empty = len(s.Denied)+len(s.Units)+len(s.Modules)+len(s.Machines)+len(s.TalosClusters)+len(s.Alarms) == 0
 	outOfDate := !s.LostAt.IsZero() && s.LostReason != ""
 	if f.Outage == nil && outOfDate {
 		f.Outage = &view.Outage{Since: s.LostAt.UnixMilli(), Message: frontend.Clean(s.LostReason)}

@@ -201,7 +201,10 @@ func TestChangesAreSentOnce(t *testing.T) {
 		{rows("a1", "b1"), `{}`},
 		{rows("a1", "b2"), `{"rows":{"b":"b2"}}`},
 		{rows("b2", "a1"), `{"order":["b","a"]}`},
-		{view.View{Head: "new", Rows: []view.Row{{Key: "a", Value: math.NaN()}}}, `{"head":{"failure":"json: unsupported value: NaN"},"order":[]}`},
+		{
+			view.View{Head: "new", Rows: []view.Row{{Key: "a", Value: math.NaN()}}},
+			`{"head":{"failure":"json: unsupported value: NaN"},"order":[]}`,
+		},
 		{rows("a1"), `{"head":"head","rows":{"a":"a1"},"order":["a"]}`},
 		{rows(), `{"order":[]}`},
 	} {

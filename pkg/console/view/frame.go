@@ -11,7 +11,9 @@ type Frame struct {
 	Cluster  string   `json:"cluster,omitempty"`
 	Clusters []string `json:"clusters,omitempty"`
 	// Ready is false until the objects were read once.
-	Ready        bool `json:"ready"`
+	Ready bool `json:"ready"`
+	// Empty is true if the site has no equipment at all. Its name may be mistyped.
+	Empty        bool `json:"empty,omitempty"`
 	Annunciation `tstype:",extends"`
 	Abnormal     AbnormalUnits `json:"abnormal"`
 	// AlarmsProblem is the reason if the alarms are not known, or may be out of date.

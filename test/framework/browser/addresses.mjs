@@ -53,7 +53,7 @@ await run(async (page, problems) => {
   const survives = async where => {
     await page
       .locator('.banner')
-      .getByText(/mixing is held|No alarm is active in/)
+      .getByText(/mixing is held|Check the name of the site/)
       .waitFor()
     assert.deepEqual(await page.locator('.failed-part, .outage').allTextContents(), [], where)
     assert.notEqual(await page.locator('main').innerText(), '', where)
@@ -72,6 +72,10 @@ await run(async (page, problems) => {
     if (ignored === 'since') await pictures(page, 'bad-address')
     await survives(hash)
   }
+  await open('#/site-aa/alarms')
+  await page.locator('.banner').getByText('site-aa has no Units, devices or machines.').waitFor()
+  await open('#/site-a/devices/pumpp')
+  await page.getByText('The device pumpp does not exist').waitFor()
   for (let i = 0; i < 120; i++) {
     const hash = randomAddress()
     await open(hash)

@@ -42,6 +42,13 @@ await run(async page => {
   await page.setViewportSize({ width: 1280, height: 800 })
 
   await site.selectOption('site-a')
+  await page.setViewportSize({ width: 390, height: 700 })
+  await link('Devices')
+  await link('burner')
+  await inSight(page.getByRole('heading', { name: 'burner' }))
+  await page.setViewportSize({ width: 1280, height: 800 })
+
+  await link('Plant')
   await link('START packing')
   await page.getByLabel('Batch id').fill('B-17')
   await link('Plant')

@@ -86,6 +86,7 @@ function Shelve({ alarm }: { alarm: Alarm }) {
   return (
     <Form verb="Shelve" title={title} submit={submit}>
       <p>A shelved alarm makes no sound and is counted apart, on all screens. It is still recorded, and its cause still holds a Unit.</p>
+      {alarm.consequenceCount ? <p>It then no longer suppresses {counted(alarm.consequenceCount, 'alarm')} with the same cause.</p> : null}
       <Field of={reason} label="Reason" />
       <Duration of={minutes} />
     </Form>

@@ -14,8 +14,10 @@ const slowDelay = 2000
 export const known = (of: Frame) => of.ready && !of.alarmsProblem && !outage.value
 
 // quiet is the text for a site without an alarm that needs an operator.
-const quiet = ({ site, shelved }: Frame) =>
-  shelved ? `${counted(shelved, 'alarm')} shelved. No other alarm is active in ${site}.` : `No alarm is active in ${site}.`
+function quiet({ site, shelved, empty }: Frame) {
+  if (empty) return `${site} has no Units, devices or machines. Check the name of the site.`
+  return shelved ? `${counted(shelved, 'alarm')} shelved. No other alarm is active in ${site}.` : `No alarm is active in ${site}.`
+}
 
 // Counts are the numbers of alarms, on each page. A priority without an active alarm shows its returned ones, in words only: an empty
 // square would look like a checkbox. The signs have no number, because it would look like a count.
@@ -63,7 +65,8 @@ export function Banner({ of }: { of: Frame }) {
           </p>
         )}
       </div>
-      {known(of) && (of.banner ? <First alarm={of.banner} site={of.site} /> : <p class="first dim">{quiet(of)}</p>)}
+      {known(of) &&
+        (of.banner ? <First alarm={of.banner} site={of.site} /> : <p class={of.empty ? 'first warning' : 'first dim'}>{quiet(of)}</p>)}
       <Remarks of={of} />
       <Abnormal of={of} />
     </aside>
@@ -102,7 +105,7 @@ function First({ alarm, site }: { alarm: Alarm; site: string }) {
 // Abnormal announces the Units that may be out of sight.
 function Abnormal({ of }: { of: Frame }) {
   const { abnormal, site, denied } = of
-  const seesAll = known(of) && !denied?.includes('units')
+  const seesAll = known(of) && !of.empty && !denied?.includes('units')
   const showAll = () => {
     search.value = ''
     onlyAbnormal.value = true

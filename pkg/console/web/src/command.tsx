@@ -32,6 +32,7 @@ export function Review({ site, unit, label }: { site: string; unit: UnitHead; la
   const reasonField = { value: reason, set: (reason: string) => enter({ reason }) }
   const title = useRef<HTMLHeadingElement>(null)
   useEffect(() => title.current?.focus(), [])
+  const seenRun = useRef(unit.run).current
   const allowed = unit.commands?.find(command => command.label === label)
   const last = useRef(allowed)
   const command = (last.current = allowed ?? last.current)
@@ -87,6 +88,11 @@ export function Review({ site, unit, label }: { site: string; unit: UnitHead; la
             {label} is no longer possible: {unit.missing ? 'the Unit is deleted' : `the Unit is ${unit.state}`}.
           </b>{' '}
           {!attempt.tried && 'Your entries were not sent.'}
+        </p>
+      )}
+      {unit.run && unit.run !== seenRun && !attempt.tried && !impossible && (
+        <p class="warning" role="status">
+          <b>Another run has begun since you opened this form.</b>
         </p>
       )}
       {restored && <p class="warning">This form has entries that were typed earlier, and not sent. Check them.</p>}

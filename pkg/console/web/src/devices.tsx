@@ -37,6 +37,7 @@ export function Devices() {
           <b class="space">{failed > 0 && `${failed} of ${order.value.length} failed`}</b>
           <Search of={search} label="Search devices" />
         </div>
+        {route.value.item && !chosen && <p class="warning">The device {route.value.item} does not exist, or was deleted.</p>}
         <div class="device-heads">
           <span class="name">Device</span>
           <span class="state">State</span>

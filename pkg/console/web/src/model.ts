@@ -460,6 +460,7 @@ export interface Frame extends Annunciation {
   cluster?: string
   clusters?: string[]
   ready: boolean
+  empty?: boolean
   abnormal: AbnormalUnits
   alarmsProblem?: string
   denied?: string[]

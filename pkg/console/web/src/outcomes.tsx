@@ -46,6 +46,7 @@ function showsStopped({ site, action: { command } }: Life) {
 
 function adviceOf(life: Life) {
   if (isUnconfirmedStop(life)) return 'The safe state is not confirmed: stop the equipment locally.'
+  if (life.status.value.harmless) return 'The Unit was at rest, or already stopping.'
   return { sent: 'There is no reply yet.', unknown: 'Check the state before you try again.' }[outcomeOf(life) as string]
 }
 

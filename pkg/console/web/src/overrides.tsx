@@ -22,7 +22,7 @@ const types = {
     begin: {
       verb: 'Take out of service',
       warning:
-        'Units will not start its equipment, and its failure will not hold them. Interlocks still trip. This is not a lockout: secure the device before work.',
+        'Units will not start its equipment, and its failure will not hold them. Its alarms end, but interlocks still trip. This is not a lockout: secure the device before work.',
     },
     end: { verb: 'Put back into service', warning: 'If the device has failed, it holds running Units at once.' },
   },

@@ -147,7 +147,11 @@ export function reveal(details: HTMLElement | null) {
   if (!details || revealed.has(details)) return
   revealed.add(details)
   const { top } = details.getBoundingClientRect()
-  if (top < 60 || top > innerHeight * 0.6) details.scrollIntoView()
+  if (top >= 60 && top <= innerHeight * 0.6) return
+  // Take the focus from the row, because the browser would scroll back to it.
+  details.tabIndex = -1
+  details.focus({ preventScroll: true })
+  details.scrollIntoView()
 }
 
 // Problem shows a wrong entry or a failed read, until the user closes it. It never shows the outcome of an action.

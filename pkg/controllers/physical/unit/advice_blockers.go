@@ -51,12 +51,16 @@ func (a advisor) adviseOnDevices() *v1alpha1.UnitAdvice {
 	}
 }
 
+// isByCondition reports whether a blocker comes from a condition, such as an interlock.
+func isByCondition(blocker v1alpha1.UnitBlocker) bool {
+	return blocker.Reason == v1alpha1.ReasonInterlockTripped || blocker.Reason == v1alpha1.ReasonPermissiveNotMet
+}
+
 // blockingInterlocks returns the interlocks that refuse the command, because they are true or have bad quality.
 func (a advisor) blockingInterlocks() []*v1alpha1.Interlock {
 	var all []*v1alpha1.Interlock
 	for _, blocker := range a.blocked {
-		byCondition := blocker.Reason == v1alpha1.ReasonInterlockTripped || blocker.Reason == v1alpha1.ReasonPermissiveNotMet
-		if interlock := a.interlock(blocker.Object); byCondition && interlock != nil {
+		if interlock := a.interlock(blocker.Object); isByCondition(blocker) && interlock != nil {
 			all = append(all, interlock)
 		}
 	}
@@ -156,7 +160,7 @@ func (a advisor) repairSensor() *v1alpha1.UnitAdvice {
 		}
 	}
 	if tag := a.supervisedTag(a.outlook().BadQualityTags); tag != "" {
-		return a.adviseOnSensor(tag, bypassStep(tag))
+		return a.adviseOnSensor(tag, a.bypassFallback(tag))
 	}
 	if tag := a.badTagOfCommand(a.command); tag != "" && a.acceptsManual(a.command) {
 		return a.adviseOnSensor(tag, a.manualFallback())
@@ -199,7 +203,20 @@ func (a advisor) interlockFallback(interlock *v1alpha1.Interlock) *v1alpha1.Advi
 	if a.command == v1alpha1.CommandReset {
 		return a.manualFallback()
 	}
-	return bypassStep(interlock.Name)
+	return a.bypassFallback(interlock.Name)
+}
+
+// bypassFallback returns a bypass as a fallback, or nil if START or RESTART would still be blocked by something that no bypass removes.
+// A further condition does not count, because it gets the next advice: its own bypass, or a manual run.
+func (a advisor) bypassFallback(subject string) *v1alpha1.AdviceStep {
+	if !beginsRun(a.command) {
+		return bypassStep(subject)
+	}
+	otherBlockers := slices.DeleteFunc(a.predictedBlockers(a.command, manualForm), isByCondition)
+	if len(otherBlockers) > 0 || a.blockedBy(v1alpha1.ReasonModuleOutOfService) {
+		return nil
+	}
+	return bypassStep(subject)
 }
 
 // clearInterlock applies to a tripped interlock that no manual run can clear, because its field "allows" is empty.

@@ -74,7 +74,7 @@ func (a advisor) clearTripByReset() *v1alpha1.UnitAdvice {
 	}
 	if interlock := a.interlockToReset(a.outlook().TrueInterlocks); interlock != nil {
 		advice := a.newRun(a.resetStep(), checkStep(interlock.Name, a.instructionOf(interlock)))
-		advice.Fallback = bypassStep(interlock.Name)
+		advice.Fallback = a.bypassFallback(interlock.Name)
 		return advice
 	}
 	if unread := a.interlockToReset(a.outlook().UnreadInterlocks); unread != nil && len(a.blocked) == 0 {

@@ -93,9 +93,25 @@ func (a advisor) clearCompletion() *v1alpha1.UnitAdvice {
 	case badQuality != "":
 		return a.adviseOnSensor(badQuality, a.manualFallback())
 	case !plantconfig.HasSteps(a.unit, isa88.Resetting):
-		return adviseRepair(v1alpha1.ObjectCompleteWhen, "Clear the condition of completeWhen at its device.", a.manualFallback())
+		return adviseRepair(v1alpha1.ObjectCompleteWhen, a.startRequirement()+" Correct that at the equipment.", a.manualFallback())
 	}
-	advice := a.newRun(a.resetStep(), checkStep(v1alpha1.ObjectCompleteWhen, "Make sure that the reset sequence can clear completeWhen."))
+	check := checkStep(v1alpha1.ObjectCompleteWhen, a.startRequirement()+" Check that this is so after RESET.")
+	advice := a.newRun(a.resetStep(), check)
 	advice.Fallback = a.manualFallback()
 	return advice
+}
+
+// startRequirement returns a sentence with what START requires of the tag of completeWhen.
+func (a advisor) startRequirement() string {
+	switch when := a.unit.Spec.CompleteWhen; {
+	case when == nil:
+		// The runtime's report is older than the spec.
+		return "Before START, the condition that ends a run must be false."
+	case when.Counter != "":
+		return "Before START, the counter " + when.Tag + " must be near 0."
+	case len(when.And) > 0:
+		return "Before START, this must no longer be true: " + when.Describe() + "."
+	default:
+		return "Before START, " + when.Tag + " must no longer be " + when.Comparison() + "."
+	}
 }

@@ -43,6 +43,7 @@ func adviceEvents() []phrase[eventFunc] {
 			reported := &s.runtime().Reported
 			reported.Interlocks = append(reported.Interlocks[:1], v1alpha1.TrippedInterlock{Name: "hot"})
 		}},
+		{"completeWhen counts a batch", func(s *scene, _ []string) { s.unit.Spec.CompleteWhen.Counter = v1alpha1.CounterBatch }},
 		{"reset drains the tank", func(s *scene, _ []string) {
 			empty := v1alpha1.TagCondition{Tag: "tank/level", Below: new(1.)}
 			s.unit.Spec.Sequences = &v1alpha1.Sequences{ResetSteps: []v1alpha1.Step{

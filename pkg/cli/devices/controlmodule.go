@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
+	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // printControlModule prints a ControlModule with tags for the selected channels. It also prints the Unit, unless that exists.
@@ -102,7 +103,7 @@ func isFirstElement(channel v1alpha1.ModuleChannel) bool {
 	return frontend.Dimensions(channel) != nil && strings.HasSuffix(channel.Address, "0]")
 }
 
-// outputOf returns the output for a text such as "speed=0". The server checks the value.
+// outputOf returns the output for a text such as "speed=0". It checks the value only against a type that the device reports.
 func (c channelsCommand) outputOf(channels []v1alpha1.ModuleChannel, text string) (frontend.Pick, error) {
 	refuse := func(problem string) (frontend.Pick, error) {
 		return frontend.Pick{}, c.refuse("--safe-value", text, problem)
@@ -128,6 +129,12 @@ func (c channelsCommand) outputOf(channels []v1alpha1.ModuleChannel, text string
 	case frontend.Dimensions(output.Channel) != nil && output.Elements == "":
 		return refuse(fmt.Sprintf("the channel is an array: name its elements, such as %s[%s]",
 			frontend.Clean(output.Channel.Name), frontend.AllElements(output.Channel)))
+	}
+	// The list lacks the scaling of a declared channel, so only the server can check its value.
+	if output.Channel.Source == v1alpha1.ChannelFromDevice {
+		if errs := physicalrules.ValidateTagValue(nil, value, &v1alpha1.Tag{DataType: output.Channel.DataType}); len(errs) > 0 {
+			return refuse("the value " + errs[0].Detail)
+		}
 	}
 	return output, nil
 }

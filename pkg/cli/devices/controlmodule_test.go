@@ -98,6 +98,7 @@ func TestImpossibleSafeValuesAreRefused(t *testing.T) {
 		"--safe-value pomp=0",
 		"--safe-value pomp=0 --filter p*",
 		"--safe-value flow=0",
+		"--safe-value pump=abc",
 		"--safe-value recipe=0",
 		"--safe-value pump=0 --safe-value pump=1",
 		"--safe-value pump=0 -o json --unit=",

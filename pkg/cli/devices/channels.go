@@ -181,6 +181,9 @@ func (c channelsCommand) table(channels []v1alpha1.ModuleChannel) *terminal.Tabl
 			row = terminal.Cells(channel.Name, table.Value(channel.Value, channel.Text), channel.EngineeringUnit, "", channel.Status,
 				channel.Address)
 			row[3] = terminal.Quality(string(channel.Quality))
+			if isWholeArray(channel) {
+				row[1].Text = "array"
+			}
 		}
 		limits := ""
 		if channel.Range != nil {

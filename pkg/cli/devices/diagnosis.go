@@ -274,7 +274,13 @@ func firstValue(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, 
 			return outcome
 		}
 	}
-	first := channels.Items[0]
+	wasRead := slices.IndexFunc(channels.Items, func(channel v1alpha1.ModuleChannel) bool { return !isWholeArray(channel) })
+	if wasRead < 0 {
+		outcome.result = resultNotTried
+		outcome.detail = "the first channels are arrays, which have no single value"
+		return outcome
+	}
+	first := channels.Items[wasRead]
 	outcome.detail = fmt.Sprintf("no channel that was read has a usable value. %s: %s", first.Name, cmp.Or(first.Message, first.Status))
 	outcome.advice = "Compare address and dataType with the data sheet: kubectl fieldplane device channels IOMODULE --values -o wide"
 	if first.Status == driver.StatusBadNoCommunication.String() {

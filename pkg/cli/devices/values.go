@@ -106,3 +106,8 @@ func (c channelsCommand) printChanges(previous, current *v1alpha1.IOModuleChanne
 		fmt.Fprintf(c.Out, "%s %s\n", stamp, line.Render(unlimitedWidth, colours))
 	}
 }
+
+// isWholeArray reports whether the server has not read a channel because it is an array.
+func isWholeArray(channel v1alpha1.ModuleChannel) bool {
+	return channel.Quality == "" && frontend.Dimensions(channel) != nil
+}

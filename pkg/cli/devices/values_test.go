@@ -115,3 +115,11 @@ func TestControlModuleHasTagForEachReadableChannel(t *testing.T) {
 	s.Run(t, "device", "channels", "mixer", "-w").WantRefused(t)
 	s.Run(t, "device", "channels", "mixer", "--unit", "u").WantRefused(t)
 }
+
+// Req: F-07
+func TestWholeArrayShowsNoFault(t *testing.T) {
+	page := &v1alpha1.IOModuleChannels{Items: []v1alpha1.ModuleChannel{{Name: "Rejects", Count: 10}}}
+	s := newSession()
+	s.Channels = func(v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) { return page, nil }
+	assert.Regexp(t, `Rejects +array`, s.Run(t, "device", "channels", "mixer", "--values").WantOK(t).Out)
+}

@@ -28,6 +28,8 @@ type Result struct {
 	Text    string            `json:"text,omitempty"`
 	Status  driver.StatusCode `json:"status"`
 	Message string            `json:"message,omitempty"`
+	// WholeArray is true for an array that is not read, because it has no single value. That is no fault, so users get no quality.
+	WholeArray bool `json:"wholeArray,omitempty"`
 }
 
 // Read reads channels like driver.Device.
@@ -102,14 +104,13 @@ func pointOf(declared plantconfig.Channels, info driver.ChannelInfo) (Point, *Re
 	switch {
 	case info.Access == driver.AccessWrite:
 		return Point{}, &Result{Status: driver.StatusBadNotReadable, Message: "the channel is write-only"}
+	case info.Problem == driver.ReasonElementsListed:
+		return Point{}, wholeArray(info.Message)
 	case info.Problem != "":
 		return Point{}, &Result{Status: driver.StatusOf(&driver.Error{Reason: info.Problem, Responded: true}), Message: info.Message}
 	case !info.Declared && info.Dimensions() != nil:
 		first := info.Element(driver.FirstIndex(info.Dimensions()))
-		return Point{}, &Result{
-			Status:  driver.StatusBadConfigurationError,
-			Message: "the channel is an array, but a tag has one value: use an element, such as " + first,
-		}
+		return Point{}, wholeArray("the channel is an array, but a tag has one value: use an element, such as " + first)
 	}
 	tag := plantconfig.Tag{Channel: info.Name}
 	if !info.Declared {
@@ -121,4 +122,8 @@ func pointOf(declared plantconfig.Channels, info driver.ChannelInfo) (Point, *Re
 	}
 	resolved.Name = info.Name
 	return PointOf(&resolved), nil
+}
+
+func wholeArray(message string) *Result {
+	return &Result{Status: driver.StatusBadNotReadable, Message: message, WholeArray: true}
 }

@@ -198,6 +198,10 @@ func (r *Reader) specOf(ctx context.Context, module *physical.IOModule) (*physic
 
 // addValue adds a value to its channel. A probe's texts are limited like all others.
 func addValue(c *physical.ModuleChannel, value reading.Result) {
+	c.Message = cmp.Or(c.Message, sanitize(value.Message))
+	if value.WholeArray {
+		return
+	}
 	if value.Value != nil {
 		c.Value = new(sanitize(*value.Value))
 	}
@@ -210,7 +214,6 @@ func addValue(c *physical.ModuleChannel, value reading.Result) {
 	case value.Status.Uncertain():
 		c.Quality = physical.QualityUncertain
 	}
-	c.Message = cmp.Or(c.Message, sanitize(value.Message))
 }
 
 // sourceOf returns who describes a channel.

@@ -15,6 +15,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
@@ -339,4 +340,18 @@ func TestDeclaredChannelsHaveTheirDescriptions(t *testing.T) {
 		descriptions = append(descriptions, item.Description)
 	}
 	assert.Equal(t, []string{"of the module", "of the profile", ""}, descriptions)
+}
+
+// Req: F-07
+func TestWholeArrayHasNoQuality(t *testing.T) {
+	arrays := []driver.ChannelInfo{
+		{Name: "Rejects", Address: "Rejects[0]", DeviceType: "DINT", Count: 10},
+		{Name: "Forces", Address: "ns=2;i=5", DeviceType: "Float[]", Problem: driver.ReasonElementsListed, Message: "use the nodes"},
+	}
+	for _, result := range reading.Channels(t.Context(), clock.RealClock{}, &module().Spec, arrays, reading.Portion, nil) {
+		var listed physical.ModuleChannel
+		addValue(&listed, result)
+		assert.Equal(t, physical.ModuleChannel{Message: result.Message}, listed)
+		assert.NotEmpty(t, listed.Message)
+	}
 }

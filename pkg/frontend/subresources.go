@@ -5,13 +5,13 @@ import (
 	"context"
 	"encoding/json"
 	"strconv"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/rest"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 )
 
 // TagsWatcher opens the stream of the tags of a Unit that a pattern matches, or of all without patterns.
@@ -20,8 +20,8 @@ type TagsWatcher func(ctx context.Context, namespace, unit string, patterns ...s
 // ConfigurationReader reads talosmachines/config. It is text, so the generated client cannot read it.
 type ConfigurationReader func(ctx context.Context, namespace, machine string, diff bool) ([]byte, error)
 
-// relayTimeout limits a read that the server passes on to a device or a machine.
-const relayTimeout = probeapi.MaxDeviceTime + RequestTimeout
+// relayTimeout limits a read that the server passes on to a device or a machine. A probe gives a device 45 s.
+const relayTimeout = 45*time.Second + RequestTimeout
 
 // channelPage is the default number of channels in one request.
 const channelPage = 1000

@@ -76,7 +76,7 @@ await run(async (page, problems) => {
   await page.locator('.banner').getByText('site-aa has no Units, devices or machines.').waitFor()
   await open('#/site-a/devices/pumpp')
   await page.getByText('The device pumpp does not exist').waitFor()
-  for (let i = 0; i < 120; i++) {
+  for (let i = 0; i < (process.env.ALL_CASES ? 400 : 30); i++) {
     const hash = randomAddress()
     await open(hash)
     if (i % 10 === 0) await page.reload()

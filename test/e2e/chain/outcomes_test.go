@@ -49,7 +49,8 @@ func slowKubeconfig(t *testing.T, delay time.Duration) (path string, slow func()
 	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
 	proxy.ModifyResponse = func(response *http.Response) error {
 		request := response.Request
-		changes := request.Method != http.MethodGet && strings.Contains(request.URL.Path, "fieldplane.dev") && !request.URL.Query().Has("dryRun")
+		writes := request.Method != http.MethodGet && !request.URL.Query().Has("dryRun")
+		changes := writes && strings.Contains(request.URL.Path, "fieldplane.dev")
 		if !began.Load() || delay == never && !changes {
 			return nil
 		}
@@ -90,7 +91,9 @@ func newActionPlant(t *testing.T) actionPlant {
 	p.addModule(t, "plc", p.plc, 1)
 	p.addModule(t, "spare", p.plc, 2)
 	failing := newDevice(t, 1)
-	p.addModule(t, "failing", failing, 1, func(spec *v1alpha1.IOModuleSpec) { spec.FaultTime = &scalar.Duration{Duration: 2 * time.Second} })
+	p.addModule(t, "failing", failing, 1, func(spec *v1alpha1.IOModuleSpec) {
+		spec.FaultTime = &scalar.Duration{Duration: 2 * time.Second}
+	})
 	output := func(offset int) v1alpha1.Tag {
 		tag := registerTag("output", "plc", offset)
 		tag.Access = v1alpha1.AccessReadWrite
@@ -126,7 +129,8 @@ func newActionPlant(t *testing.T) actionPlant {
 			continue
 		}
 		harness.Within(runtimeLimit).Until(t, func() string {
-			_, err := harness.Command(t.Context(), p.units(), name, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart, Manual: name == "lamp"})
+			start := v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart, Manual: name == "lamp"}
+			_, err := harness.Command(t.Context(), p.units(), name, start)
 			return testkit.Unless(err == nil, "%v", err)
 		})
 	}
@@ -155,7 +159,8 @@ func (p actionPlant) effects(t *testing.T) map[string]int {
 	records := func(pattern string) int {
 		matches := regexp.MustCompile(pattern).MatchString
 		return len(slices.DeleteFunc(slices.Clone(journal.Items), func(r v1alpha1.JournalRecord) bool {
-			return !matches(strings.Join([]string{string(r.Type), r.Action, r.Outcome, r.Unit, r.Subject, r.Reason, fmt.Sprint(r.Object)}, "|"))
+			fields := []string{string(r.Type), r.Action, r.Outcome, r.Unit, r.Subject, r.Reason, fmt.Sprint(r.Object)}
+			return !matches(strings.Join(fields, "|"))
 		}))
 	}
 	writes := func(address uint16, value uint16) (n int) {

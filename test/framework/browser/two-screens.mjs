@@ -92,13 +92,14 @@ await run(async page => {
   await other.locator('.device').getByText('was Online').waitFor()
   await page.getByText('was Unacknowledged').waitFor()
   await button(page, 'Acknowledge mixing mixing/d').click()
-  assert.doesNotMatch(await page.locator('.problem').innerText(), /http|\.dev/)
+  const outcome = page.locator('.problem', { hasText: 'mixing/d' })
+  assert.doesNotMatch(await outcome.innerText(), /http|\.dev/)
   assert.doesNotMatch(await page.locator('.banner').innerText(), /http|\.dev/)
   await pictures(page, 'away-alarms')
   await pictures(other, 'away-devices')
   await step('start')
   await other.locator('.device').getByText('Online', { exact: true }).waitFor()
-  assert.match(await page.locator('.problem').innerText(), /did not respond/)
+  assert.match(await outcome.innerText(), /did not respond/)
 
   // The banner counts what is shelved.
   await button(page, 'Shelve mixing mixing/d').click()

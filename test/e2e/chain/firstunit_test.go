@@ -75,7 +75,7 @@ func TestScanLeadsToRunningUnit(t *testing.T) {
 			text = shell(t, proposal(text, "add")+" --timeout "+firstLimit.String())
 			flags := "line"
 			if c.output != "" {
-				flags += fmt.Sprintf(" --safe-value %s=0 --filter '%s*'", c.output, c.filter)
+				flags += fmt.Sprintf(" --safe-value %s=0 --filter '%s*' --name drive", c.output, c.filter)
 			}
 			shell(t, strings.Replace(proposal(text, "channels"), "UNIT", flags, 1))
 			harness.Within(firstLimit).Until(t, func() string {
@@ -88,8 +88,7 @@ func TestScanLeadsToRunningUnit(t *testing.T) {
 			if c.output == "" {
 				return
 			}
-			module := regexp.MustCompile(`device channels (\S+)`).FindStringSubmatch(text)[1]
-			shell(t, fmt.Sprintf("%s write line %s/%s=30", plugin, module, c.output))
+			shell(t, fmt.Sprintf("%s write line drive/%s=30", plugin, c.output))
 			assert.NotZero(t, c.read(devices))
 			shell(t, plugin+" hold line")
 			assert.Zero(t, c.read(devices))

@@ -4,6 +4,7 @@ package chain
 
 import (
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -64,9 +65,10 @@ func slowKubeconfig(t *testing.T, delay time.Duration) (path string, slow func()
 	server.EnableHTTP2 = true
 	server.StartTLS()
 	t.Cleanup(server.Close)
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	path = filepath.Join(t.TempDir(), "kubeconfig")
 	require.NoError(t, clientcmd.WriteToFile(clientcmdapi.Config{
-		Clusters:       map[string]*clientcmdapi.Cluster{"slow": {Server: server.URL, InsecureSkipTLSVerify: true}},
+		Clusters:       map[string]*clientcmdapi.Cluster{"slow": {Server: server.URL, CertificateAuthorityData: ca}},
 		AuthInfos:      map[string]*clientcmdapi.AuthInfo{"slow": {}},
 		Contexts:       map[string]*clientcmdapi.Context{"slow": {Cluster: "slow", AuthInfo: "slow"}},
 		CurrentContext: "slow",

@@ -31,10 +31,10 @@ var allowedReaders = map[string]string{
 	"pkg/frontend/errors.go FirstLine":       anyWording + "shortens it",
 	"pkg/util/prose/prose.go WithFullStop":   anyWording + "adds a full stop",
 
-	"pkg/console/snapshot/refusals.go inPageWords":           anyWording + "replaces the names of fields",
-	"pkg/controllers/physical/unit/advice_stop.go findCause": anyWording + "keeps the first sentence",
-	"pkg/talos/render/hidevalues.go withoutValues":           anyWording + "removes secrets",
-	"pkg/talos/render/hidevalues.go HideValues":              anyWording + "removes secrets",
+	"pkg/console/snapshot/refusals.go inPageWords":                    anyWording + "replaces the names of fields",
+	"pkg/controllers/physical/unit/decision/advice_stop.go findCause": anyWording + "keeps the first sentence",
+	"pkg/talos/render/hidevalues.go withoutValues":                    anyWording + "removes secrets",
+	"pkg/talos/render/hidevalues.go HideValues":                       anyWording + "removes secrets",
 
 	"pkg/controllers/physical/networkprobe/problems.go Set": anyWording + "reports a change",
 	"pkg/podapi/pod/configfile.go refuse":                   anyWording + "reports a change",

@@ -93,13 +93,13 @@ func refuse(rules []rule, dir, imported string) string {
 	if !ok {
 		return "is in a directory without a rule: add one to hack/verify-imports/rules.go"
 	}
+	if slices.ContainsFunc(own.without, func(unwanted string) bool { return under(imported, unwanted) }) {
+		return "imports " + imported + ": " + own.path + " must not depend on " + strings.Join(own.without, ", ")
+	}
 	local, isLocal := strings.CutPrefix(imported, module+"/")
 	if !isLocal {
 		if !own.kubernetes && isKubernetes(imported) {
 			return "imports " + imported + ": " + own.path + " must not depend on Kubernetes"
-		}
-		if slices.ContainsFunc(own.without, func(unwanted string) bool { return under(imported, unwanted) }) {
-			return "imports " + imported + ": " + own.path + " must not depend on " + strings.Join(own.without, ", ")
 		}
 		return ""
 	}

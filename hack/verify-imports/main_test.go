@@ -72,6 +72,10 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 		},
 		{name: "physical imports talos", file: "pkg/controllers/physical/a/a.go", imports: module + "/pkg/controllers/talos/b",
 			want: "pkg/controllers/physical may import"},
+		{name: "decision imports its controller", file: "pkg/controllers/physical/unit/decision/a.go",
+			imports: module + "/pkg/controllers/physical/unit", want: "unit/decision may import"},
+		{name: "decision imports a cache", file: "pkg/controllers/physical/unit/decision/a.go",
+			imports: module + "/pkg/plantconfig/sharedindex", want: "unit/decision must not depend on"},
 		{name: "talos imports physical", file: "pkg/controllers/talos/a/a.go", imports: module + "/pkg/controllers/physical/b",
 			want: "pkg/controllers/talos may import"},
 		{

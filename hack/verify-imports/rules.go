@@ -13,7 +13,7 @@ type rule struct {
 	program string
 	// kubernetes is false for packages that must not depend on Kubernetes.
 	kubernetes bool
-	// without has the paths of other modules that must not be imported.
+	// without has full import paths that must not be imported, even if imports allows them.
 	without []string
 }
 
@@ -138,7 +138,24 @@ func rules() []rule {
 		{path: "pkg/controllers/internal", imports: frame, kubernetes: true},
 		{path: "pkg/controllers/internal/nodeusage", imports: append([]string{"pkg/controllers/physical"}, frame...), kubernetes: true},
 		// except removes only the exact entry, so machinename, machinerisk and machinestate below pkg/talos stay allowed.
-		{path: "pkg/controllers/physical", imports: except(frame, "pkg/talos"), kubernetes: true},
+		{
+			path:       "pkg/controllers/physical",
+			imports:    append(except(frame, "pkg/talos"), "pkg/controllers/physical/unit/decision"),
+			kubernetes: true,
+		},
+		// The decisions of the Unit controller know no lock, cache, clock, client or metric. From failover, they use only the Plan.
+		{
+			path: "pkg/controllers/physical/unit/decision",
+			imports: append([]string{
+				"pkg/controllers/internal/notice", "pkg/controllers/physical/internal/failover", "pkg/journal/records", "pkg/plantconfig",
+				"pkg/podapi/runtimeapi",
+			}, types...),
+			kubernetes: true,
+			without: []string{
+				"context", "net", "os", "sync", "github.com/prometheus", "k8s.io/client-go", "k8s.io/klog", "k8s.io/utils/clock",
+				module + "/pkg/plantconfig/sharedindex",
+			},
+		},
 		{path: "pkg/controllers/talos", imports: except(frame, physical...), kubernetes: true},
 		{path: "pkg/registry", imports: server, kubernetes: true},
 		{path: "pkg/admission", imports: server, kubernetes: true},

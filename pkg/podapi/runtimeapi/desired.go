@@ -1,6 +1,7 @@
 package runtimeapi
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -173,4 +174,13 @@ func (d *DesiredState) StepsDown(pod string, previous *DesiredState) bool {
 	wasActive := previous != nil && previous.ActiveRuntime == pod
 	otherIsActive := d.ActiveRuntime != pod && d.ActiveRuntime != ""
 	return wasActive && otherIsActive
+}
+
+// RevisionOf returns the resourceVersion of a Unit as a number, or 0. A runtime compares these numbers to refuse outdated requests.
+func RevisionOf(unit *v1alpha1.Unit) int64 {
+	revision, err := strconv.ParseInt(unit.ResourceVersion, 10, 64)
+	if err != nil {
+		return 0
+	}
+	return revision
 }

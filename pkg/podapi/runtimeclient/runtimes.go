@@ -109,7 +109,7 @@ func (r *Runtimes) WriteTags(ctx context.Context, unit *physical.Unit, writes []
 	if err != nil {
 		return resultForAll(writes, runtimeapi.WriteResult{Message: err.Error()})
 	}
-	request := runtimeapi.WriteRequest{UID: string(unit.UID), Revision: RevisionOf(unit), Writes: writes}
+	request := runtimeapi.WriteRequest{UID: string(unit.UID), Revision: runtimeapi.RevisionOf(unit), Writes: writes}
 	response, err := client.WriteTags(ctx, request)
 	var (
 		refused *wire.Error
@@ -124,15 +124,6 @@ func (r *Runtimes) WriteTags(ctx context.Context, unit *physical.Unit, writes []
 		return resultForAll(writes, runtimeapi.WriteResult{Message: "cannot reach the runtime: " + notSent.Error()})
 	}
 	return resultForAll(writes, runtimeapi.WriteResult{Uncertain: true, Message: "no response from the runtime: " + err.Error()})
-}
-
-// RevisionOf returns the resourceVersion of a Unit as a number, or 0. A runtime compares these numbers to refuse outdated requests.
-func RevisionOf(unit *physical.Unit) int64 {
-	revision, err := strconv.ParseInt(unit.ResourceVersion, 10, 64)
-	if err != nil {
-		return 0
-	}
-	return revision
 }
 
 func resultForAll(writes []runtimeapi.TagWrite, result runtimeapi.WriteResult) []runtimeapi.WriteResult {

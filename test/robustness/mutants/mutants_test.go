@@ -96,9 +96,9 @@ func mutants() []mutant {
 		rule:    `Owed/running`,
 	}, {
 		name:    "a restore abandons a run",
-		file:    "pkg/controllers/physical/unit/restore.go",
-		correct: `return run != records.OpenRun(b.unit)`,
-		faulty:  `return run != records.OpenRun(b.unit) && false`,
+		file:    "pkg/controllers/physical/unit/decision/restore.go",
+		correct: `return run != records.OpenRun(b.Unit)`,
+		faulty:  `return run != records.OpenRun(b.Unit) && false`,
 		rule:    `Owed/abandoned`,
 	}, {
 		name:    "a commit changes what a stopped Unit writes",
@@ -237,7 +237,7 @@ func mutants() []mutant {
 		rule:    `Owed/(started|running)`,
 	}, {
 		name:    "the advice knows no manual run",
-		file:    "pkg/controllers/physical/unit/advice.go",
+		file:    "pkg/controllers/physical/unit/decision/advice.go",
 		correct: `advisor.clearByHand,`,
 		faulty:  ``,
 		rule:    `Way/stuck`,

@@ -64,17 +64,3 @@ func BenchmarkFaultHoldsThousandUnits(b *testing.B) {
 		l.crash()
 	}
 }
-
-// BenchmarkDecide measures a decision on a Unit that requires 50 devices.
-func BenchmarkDecide(b *testing.B) {
-	var modules []module
-	for i := range 50 {
-		modules = append(modules, moduleIn(fmt.Sprintf("m%02d", i), v1alpha1.ModuleOnline))
-	}
-	f := factsOf(unitIn(isa88.Running), modules...)
-	f = storedFacts(f, decide(f))
-	b.ReportAllocs()
-	for b.Loop() {
-		decide(f)
-	}
-}

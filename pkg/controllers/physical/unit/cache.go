@@ -1,6 +1,7 @@
 package unit
 
 import (
+	"reflect"
 	"strconv"
 	"sync"
 
@@ -8,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
@@ -78,4 +80,77 @@ func newer(a, b metav1.Object) bool {
 		return false
 	}
 	return x > y
+}
+
+// configErrorCache has the result of decision.ConfigErrors for each Unit until an edit concerns it. The search reads all tags, so a
+// fault of a device must not repeat it for a thousand Units.
+type configErrorCache struct {
+	mu      sync.Mutex
+	results map[types.NamespacedName]*configErrorResult
+}
+
+type configErrorResult struct {
+	uid        types.UID
+	generation int64
+	// find searches on its first call, and returns the same result on later calls.
+	find func() []v1alpha1.UnitBlocker
+}
+
+// isFor reports whether the result belongs to this version of the Unit's spec.
+func (r *configErrorResult) isFor(unit *v1alpha1.Unit) bool {
+	return r.uid == unit.UID && r.generation == unit.Generation
+}
+
+// get returns the cached result for a Unit, or calls find. It stores the entry before find runs, so that a forget during the search
+// removes the result, which may be stale.
+func (c *configErrorCache) get(unit *v1alpha1.Unit, find func() []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
+	c.mu.Lock()
+	result := c.results[work.Key(unit)]
+	if result == nil || !result.isFor(unit) {
+		result = &configErrorResult{uid: unit.UID, generation: unit.Generation, find: sync.OnceValue(find)}
+		c.results[work.Key(unit)] = result
+	}
+	c.mu.Unlock()
+	return result.find()
+}
+
+func (c *configErrorCache) forget(unit types.NamespacedName) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.results, unit)
+}
+
+// desiredStates has the last desired state of each Unit.
+type desiredStates struct {
+	mu   sync.Mutex
+	last map[types.NamespacedName]runtimeapi.DesiredState
+}
+
+// next returns the desired state to send, and remembers it. accepted is the desired state that the runtime has, perhaps from another
+// leader, or nil.
+//
+// Each write of the Unit, even of a label, gives a new revision. If nothing else has changed, next keeps the last revision. A state such as
+// Holding ends only when the runtime has applied the current revision, so it might otherwise never end in a Unit that is edited all the
+// time.
+func (s *desiredStates) next(
+	unit types.NamespacedName, desired runtimeapi.DesiredState, accepted *runtimeapi.DesiredState,
+) runtimeapi.DesiredState {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	last := s.last[unit]
+	withLastRevision := desired
+	withLastRevision.Revision = last.Revision
+	// The last revision cannot be kept if the runtime already has a higher one, because the runtime would regard it as outdated.
+	runtimeIsAhead := accepted != nil && accepted.Revision > last.Revision
+	if reflect.DeepEqual(withLastRevision, last) && !runtimeIsAhead {
+		return withLastRevision
+	}
+	s.last[unit] = desired
+	return desired
+}
+
+func (s *desiredStates) forget(unit types.NamespacedName) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.last, unit)
 }

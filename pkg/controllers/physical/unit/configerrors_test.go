@@ -1,6 +1,7 @@
 package unit
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -128,14 +129,18 @@ func TestStoredUnsafeLogicBlocksStartUntilCorrected(t *testing.T) {
 		p.send("mixer", v1alpha1.CommandStart, true)
 		refused := p.want("mixer", isa88.Idle).Status.LastCommand
 		assert.Equal(t, v1alpha1.CommandRefused, refused.Outcome)
-		assert.NotNil(t, findBlocker(refused.Blockers, v1alpha1.ReasonLogicUnsafe))
-		assert.Nil(t, findBlocker(refused.Blockers, v1alpha1.ReasonLogicInvalid))
+		assert.True(t, hasBlocker(refused.Blockers, v1alpha1.ReasonLogicUnsafe))
+		assert.False(t, hasBlocker(refused.Blockers, v1alpha1.ReasonLogicInvalid))
 
 		meter = meter.DeepCopy()
 		meter.Generation++
 		meter.Spec.Tags[0].EngineeringUnit = "l"
 		p.store(moduleOfTags, meter)
 		time.Sleep(2 * blockerPause)
-		assert.Nil(t, findBlocker(p.want("mixer", isa88.Idle).Status.Blockers, v1alpha1.ReasonLogicUnsafe))
+		assert.False(t, hasBlocker(p.want("mixer", isa88.Idle).Status.Blockers, v1alpha1.ReasonLogicUnsafe))
 	})
+}
+
+func hasBlocker(blockers []v1alpha1.UnitBlocker, reason string) bool {
+	return slices.ContainsFunc(blockers, func(b v1alpha1.UnitBlocker) bool { return b.Reason == reason })
 }

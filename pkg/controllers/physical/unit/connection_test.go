@@ -125,21 +125,3 @@ func TestHoldListsEachModuleOnce(t *testing.T) {
 		assert.Len(t, p.want("reactor", isa88.Held).Status.Hold.Causes, 1)
 	})
 }
-
-// Req: S-04
-func TestBlockerNamesTheLimitOfConnections(t *testing.T) {
-	for reason, mayBeLimit := range map[string]bool{
-		"PathRejected": true, "Refused": true, "ConnectionLost": true, "TooManySessions": true, "HostUnreachable": false,
-	} {
-		for _, via := range []string{"", "probe"} {
-			m := module{name: "plc", found: true, state: v1alpha1.ModuleOnline}
-			m.setConnection(runtimeapi.ModuleConnection{Known: true, Reason: reason, Via: via})
-			_, message := m.problem()
-			if mayBeLimit && via == "" {
-				assert.Contains(t, message, "maxConnections")
-			} else {
-				assert.NotContains(t, message, "maxConnections")
-			}
-		}
-	}
-}

@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit/decision"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
@@ -34,9 +35,6 @@ const (
 	workers = 8
 	// reconcileTimeout bounds the reads and the write for one Unit.
 	reconcileTimeout = 10 * time.Second
-	// awaitLimit is how long the controller waits after its own start for the first report of a runtime, before that runtime counts as
-	// lost.
-	awaitLimit = failover.StartGrace
 
 	// The delay after a failed reconcile grows from firstRetry to lastRetry.
 	firstRetry = 5 * time.Millisecond
@@ -100,7 +98,7 @@ type Controller struct {
 
 	cache  *objectCache
 	timers timers
-	// skipped has the outputs that each Unit leaves out when it is stopped from Idle. See stopfromidle.go.
+	// skipped has the outputs that each Unit leaves out when it is stopped from Idle. See skipped.go.
 	skipped *skippedTags
 	// unreadable has the namespaces that the last store poll could not read.
 	unreadable atomic.Pointer[unreadable]
@@ -156,13 +154,13 @@ func (c *Controller) unitChanged(before, after metav1.Object) {
 		return
 	}
 	if previous, _ := before.(*v1alpha1.Unit); wasStarted(unit) && !wasStarted(previous) {
-		// A started Unit owns its outputs, so Units that were stopped from Idle may now have to skip them. See stopfromidle.go.
+		// A started Unit owns its outputs, so Units that were stopped from Idle may now have to skip them. See skipped.go.
 		c.recheckSkipped(unit.Namespace)
 	}
 	switch {
-	case pendingCommand(&unit.Status) == nil:
+	case decision.PendingCommand(&unit.Status) == nil:
 		c.queue.Add(work.Key(unit))
-	case isa88.Holdable(stateOf(unit)):
+	case isa88.Holdable(decision.StateOf(unit)):
 		// An operator is stopping equipment. That must not wait for all Units that an outage has queued.
 		c.queue.AddFirst(work.Key(unit))
 	default:
@@ -173,7 +171,7 @@ func (c *Controller) unitChanged(before, after metav1.Object) {
 // contactChanged queues a Unit whose runtime has reported a change. That is urgent if the Unit can be held, because a runtime is often the
 // first to notice a fault.
 func (c *Controller) contactChanged(key types.NamespacedName) {
-	if unit := c.Units.ByKey(key); unit != nil && isa88.Holdable(stateOf(unit)) {
+	if unit := c.Units.ByKey(key); unit != nil && isa88.Holdable(decision.StateOf(unit)) {
 		c.queue.AddUrgent(key)
 		return
 	}
@@ -183,7 +181,7 @@ func (c *Controller) contactChanged(key types.NamespacedName) {
 // outageChanged queues all Units that wait for START, RESTART or RESET, because an outage may block these commands.
 func (c *Controller) outageChanged(types.NamespacedName) {
 	for _, unit := range c.Units.All() {
-		if nextCommand(stateOf(unit)) != "" {
+		if decision.NextCommand(decision.StateOf(unit)) != "" {
 			c.queue.Add(work.Key(unit))
 		}
 	}
@@ -231,7 +229,7 @@ func CanHold(index *sharedindex.Index, units caches.Units) func(module types.Nam
 
 // canHold reports whether a failure of a device would hold a Unit, which may be nil.
 func canHold(index *sharedindex.Index, unit *v1alpha1.Unit, module string) bool {
-	startsOrRuns := unit != nil && isa88.Holdable(stateOf(unit))
+	startsOrRuns := unit != nil && isa88.Holdable(decision.StateOf(unit))
 	return startsOrRuns && index.Requires(unit, module)
 }
 
@@ -247,7 +245,7 @@ func (c *Controller) moduleChanged(before, after metav1.Object) {
 	previous, _ := before.(*v1alpha1.IOModule)
 	current, _ := after.(*v1alpha1.IOModule)
 	notAnIOModule := previous == nil && current == nil
-	unchanged := work.SameSpec(previous, current) && moduleOf(previous).equal(moduleOf(current))
+	unchanged := work.SameSpec(previous, current) && decision.ModuleOf(previous).Equal(decision.ModuleOf(current))
 	if notAnIOModule || unchanged {
 		return
 	}

@@ -21,6 +21,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
@@ -655,7 +656,7 @@ func TestUnresponsiveRuntimeKeepsUnitHoldingAndAlarms(t *testing.T) {
 		p.unit("reactor", isa88.Running, "flow")
 		p.lead()
 		p.want("reactor", isa88.Running)
-		time.Sleep(awaitLimit)
+		time.Sleep(failover.StartGrace)
 		p.runtimes.mu.Lock()
 		p.runtimes.away["reactor"] = true
 		p.runtimes.mu.Unlock()

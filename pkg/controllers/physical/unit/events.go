@@ -6,6 +6,7 @@ import (
 	"k8s.io/client-go/tools/record"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit/decision"
 )
 
 // maxDelayedEvents is the number of Events that wait at most.
@@ -25,11 +26,11 @@ type delayedEvents struct {
 // delayedEvent is an Event on a Unit.
 type delayedEvent struct {
 	unit *v1alpha1.Unit
-	event
+	decision.Event
 }
 
 // add adds the Events of a Unit.
-func (a *delayedEvents) add(unit *v1alpha1.Unit, events []event) {
+func (a *delayedEvents) add(unit *v1alpha1.Unit, events []decision.Event) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, e := range events {
@@ -58,7 +59,7 @@ func (a *delayedEvents) sendAll() {
 
 func (a *delayedEvents) send() {
 	for _, e := range a.waiting {
-		a.recorder.Event(e.unit, e.eventType, e.reason, e.message)
+		a.recorder.Event(e.unit, e.Type, e.Reason, e.Message)
 	}
 	a.waiting = nil
 }

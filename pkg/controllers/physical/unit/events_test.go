@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit/decision"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
@@ -21,7 +22,7 @@ func TestEventsWaitForUrgentUnits(t *testing.T) {
 	a := &delayedEvents{recorder: recorded, urgent: q.UrgentWaits}
 	say := func(words ...string) {
 		for _, word := range words {
-			a.add(unitIn(isa88.Holding), []event{{"Warning", "Held", word}})
+			a.add(unitIn(isa88.Holding), []decision.Event{{Type: "Warning", Reason: "Held", Message: word}})
 			a.sendUnlessUrgent()
 		}
 	}

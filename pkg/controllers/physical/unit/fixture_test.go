@@ -25,6 +25,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/scalar"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/informers"
@@ -32,6 +33,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit/decision"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
@@ -44,6 +46,14 @@ func TestMain(m *testing.M) {
 	apiwatch.DefaultChanSize = 1 << 13
 	golden.Main(m)
 }
+
+// These times repeat those of the package decision.
+const (
+	commandLifetime         = 10 * time.Second
+	confirmationPause       = 500 * time.Millisecond
+	defaultUnknownHoldAfter = time.Minute
+	transientTimeout        = 30 * time.Second
+)
 
 // errCrashed is the error of requests after their process has ended.
 var errCrashed = errors.New("the process has ended")
@@ -197,7 +207,7 @@ func (p *plant) check(from, to *v1alpha1.Unit) {
 	c := from.Status.LastCommand
 	require.NotNil(p.t, c, "%s, %s", was, is)
 	assert.Equal(p.t, v1alpha1.CommandAccepted, c.Outcome)
-	assert.True(p.t, setsInMotion(&v1alpha1.Unit{}, c))
+	assert.True(p.t, decision.SetsInMotion(&v1alpha1.Unit{}, c))
 }
 
 // put stores an object under a new resourceVersion; the caller has the lock.
@@ -569,4 +579,48 @@ func (r *runtimes) desiredStates(name string) []runtimeapi.DesiredState {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return append([]runtimeapi.DesiredState(nil), r.of(name).desiredStates...)
+}
+
+const (
+	ns  = "site-north"
+	pod = "unit-runtime-reactor"
+)
+
+func begin() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) }
+
+func at(after time.Duration) *metav1.Time {
+	t := metav1.NewTime(begin().Add(after))
+	return &t
+}
+
+// unitIn returns a stored Unit in a state.
+func unitIn(state isa88.State) *v1alpha1.Unit {
+	unit := &v1alpha1.Unit{
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "reactor", UID: "uid-of-reactor", ResourceVersion: "7", Generation: 1},
+		Spec:       v1alpha1.UnitSpec{UnknownHoldAfter: &scalar.Duration{Duration: time.Minute}},
+		Status: v1alpha1.UnitStatus{
+			State: v1alpha1.UnitState(state), LastTransitionTime: at(-5 * time.Second),
+		},
+	}
+	if state == isa88.Holding || state == isa88.Held || state == isa88.Restarting {
+		unit.Status.Hold = &v1alpha1.UnitHold{
+			StartedAt: at(-time.Minute), PreviousState: v1alpha1.UnitRunning, Episode: "first",
+			Causes: []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseOperator, DetectedAt: at(-time.Minute), Object: "alice"}},
+		}
+	}
+	return unit
+}
+
+// localDecisionOf returns a hold of the runtime with one cause for each object.
+func localDecisionOf(cause v1alpha1.HoldCause, message string, objects ...string) *runtimeapi.LocalDecision {
+	localDecision := &runtimeapi.LocalDecision{ID: "decision", At: begin()}
+	for _, object := range objects {
+		localDecision.Causes = append(localDecision.Causes, runtimeapi.HoldCause{Cause: cause, Object: object, Message: message})
+	}
+	return localDecision
+}
+
+// deviceDecision returns the hold of a runtime that has lost devices while the server was unavailable.
+func deviceDecision(modules ...string) *runtimeapi.LocalDecision {
+	return localDecisionOf(v1alpha1.HoldCauseDevice, "the runtime held the Unit: a device failed while the server was away", modules...)
 }

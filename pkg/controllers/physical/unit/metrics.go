@@ -9,6 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit/decision"
 )
 
 // Metrics are the metrics of holds. They outlive a controller, which is created again after a failure.
@@ -31,7 +32,7 @@ func NewMetrics(registry prometheus.Registerer) *Metrics {
 		}),
 	}
 	// Create each series now, so that it is exported as 0 before the first hold.
-	for _, cause := range allCauseKinds() {
+	for _, cause := range decision.AllCauseKinds() {
 		m.holds.WithLabelValues(string(cause))
 	}
 	registry.MustRegister(m.holds, m.latency)
@@ -64,7 +65,7 @@ func (f *failures) take(unit types.NamespacedName) (since time.Time, found bool)
 func (c *Controller) noteFailure(previous, current *v1alpha1.IOModule) {
 	state := current.Status.State
 	unchanged := previous != nil && previous.Status.State == state
-	newFailure := holdsAtOnce(state) && !unchanged
+	newFailure := decision.HoldsAtOnce(state) && !unchanged
 	if !newFailure || current.OutOfServiceAt(c.timers.wall()) != nil {
 		return
 	}

@@ -14,33 +14,39 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit/decision"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
-// This file collects the facts for decide. Most decisions use the caches. A decision that can move equipment reads live facts from the
-// store.
+// This file collects the facts for decision.Decide. Most decisions use the caches. A decision that can move equipment reads live facts from
+// the store.
 
 // fewModules is the number of IOModules up to which each one is read with its own request. For more, one list of the namespace is faster.
 const fewModules = 64
 
+// blockerPause is the least time between two writes that change only the blockers or the advice. Flapping must not flood the store.
+const blockerPause = time.Second
+
 // cachedFacts returns the facts of a Unit from the caches.
-func (c *Controller) cachedFacts(unit *v1alpha1.Unit) facts {
+func (c *Controller) cachedFacts(unit *v1alpha1.Unit) decision.Facts {
 	names := c.Index.RequiredBy(unit)
-	modules := make([]module, 0, len(names))
+	modules := make([]decision.Module, 0, len(names))
 	for _, name := range names {
 		stored := c.Modules.Get(unit.Namespace, name)
 		if stored == nil {
-			modules = append(modules, module{name: name, found: false})
+			modules = append(modules, decision.Module{Name: name})
 			continue
 		}
 		// An earlier read of the store may have found a newer version than the informer's.
-		modules = append(modules, moduleOf(c.cache.newestModules.latest(stored)))
+		modules = append(modules, decision.ModuleOf(c.cache.newestModules.latest(stored)))
 	}
 	f := c.factsOf(unit, modules)
-	if f.needsConfigErrors() {
-		f.invalid = c.cache.invalid.get(unit, func() []v1alpha1.UnitBlocker {
-			return c.findConfigErrors(unit, c.cachedMembers(unit), c.cachedSpecs(unit.Namespace))
+	if f.NeedsConfigErrors() {
+		f.Invalid = c.cache.invalid.get(unit, func() []v1alpha1.UnitBlocker {
+			return decision.ConfigErrors(unit, c.cachedMembers(unit), c.cachedSpecs(unit.Namespace), c.Index.Conflicts)
 		})
 	}
 	return f
@@ -57,49 +63,49 @@ func (c *Controller) readUnit(ctx context.Context, key types.NamespacedName) (*v
 
 // liveFacts returns the facts of a Unit from the store. It reads the Unit first, so that all other facts are newer than the Unit's last
 // command.
-func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (facts, error) {
+func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (decision.Facts, error) {
 	unit, err := c.readUnit(ctx, key)
 	if err != nil {
-		return facts{}, err
+		return decision.Facts{}, err
 	}
 	members, err := c.readMembers(ctx, key)
 	if err != nil {
-		return facts{}, err
+		return decision.Facts{}, err
 	}
 	names := plantconfig.RequiredBy(unit, members)
 	stored, err := c.readModules(ctx, key.Namespace, names)
 	if err != nil {
-		return facts{}, fmt.Errorf("IOModules of Unit %s: %w", key, err)
+		return decision.Facts{}, fmt.Errorf("IOModules of Unit %s: %w", key, err)
 	}
-	var modules []module
+	var modules []decision.Module
 	for _, name := range names {
 		if stored[name] == nil {
-			modules = append(modules, module{name: name, found: false})
+			modules = append(modules, decision.Module{Name: name})
 			continue
 		}
 		c.cache.newestModules.remember(stored[name])
-		m := moduleOf(stored[name])
+		m := decision.ModuleOf(stored[name])
 		moduleKey := types.NamespacedName{Namespace: key.Namespace, Name: name}
 		// A stored state Online is confirmed only if the device was measured since this server became the leader.
-		m.confirmed = m.state == v1alpha1.ModuleOnline && c.Evidence.Confirmed(moduleKey, m.uid)
+		m.Confirmed = stored[name].Status.State == v1alpha1.ModuleOnline && c.Evidence.Confirmed(moduleKey, m.UID)
 		modules = append(modules, m)
 	}
 	f := c.factsOf(unit, modules)
-	f.live = true
+	f.Live = true
 	config := plantconfig.Of(plantconfig.Objects{Unit: unit, ControlModules: members})
 	specOf := plantconfig.NewSpecLookup(func(name string) *v1alpha1.IOModule { return stored[name] }, c.Profiles.Get)
 	// Only a command that moves equipment needs these two facts: it warns of outputs that another namespace writes too, and is refused
 	// during an outage, such as the upgrade of a machine.
-	if command := pendingCommand(&unit.Status); command != nil && setsInMotion(unit, command) {
-		f.writtenElsewhere = c.Index.WrittenElsewhere(key)
-		if f.outages, err = c.Outages.LiveBlockers(ctx, key); err != nil {
-			return facts{}, fmt.Errorf("start of Unit %s: %w", key, err)
+	if command := decision.PendingCommand(&unit.Status); command != nil && decision.SetsInMotion(unit, command) {
+		f.WrittenElsewhere = c.Index.WrittenElsewhere(key)
+		if f.Outages, err = c.Outages.LiveBlockers(ctx, key); err != nil {
+			return decision.Facts{}, fmt.Errorf("start of Unit %s: %w", key, err)
 		}
 	}
-	if f.needsConfigErrors() {
-		f.invalid = c.findConfigErrors(unit, members, specOf)
+	if f.NeedsConfigErrors() {
+		f.Invalid = decision.ConfigErrors(unit, members, specOf, c.Index.Conflicts)
 	}
-	f.holdPlan = config.HoldPlan(specOf).Digest
+	f.HoldPlan = config.HoldPlan(specOf).Digest
 	return f, nil
 }
 
@@ -153,32 +159,31 @@ func (c *Controller) readModules(ctx context.Context, namespace string, names []
 }
 
 // factsOf adds to a Unit and its IOModules the facts that are only in memory: those of the runtime, the timers and the index.
-func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
-	f := facts{
-		unit: unit, modules: modules, now: metav1.NewTime(c.timers.wall()), newEpisode: c.NewEpisode,
-		tagOf: func(path string) v1alpha1.Tag { return c.cachedTag(unit, path) },
-		inState: c.timers.unitAges.age(work.Key(unit), observedState{
-			unit.UID, string(unit.Status.State), seconds(unit.Status.LastTransitionTime),
+func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []decision.Module) decision.Facts {
+	f := decision.Facts{
+		Unit: unit, Modules: modules, Now: metav1.NewTime(c.timers.wall()), NewEpisode: c.NewEpisode,
+		TagOf: func(path string) v1alpha1.Tag { return c.cachedTag(unit, path) },
+		InState: c.timers.unitAges.age(work.Key(unit), observedState{
+			unit.UID, string(unit.Status.State), ptr.Deref(unit.Status.LastTransitionTime, metav1.Time{}).Unix(),
 		}),
 	}
-	f.runtime = c.observeRuntime(unit, f.inState, f.now.Time)
-	f.addConnections()
-	c.timers.unknownAges.update(work.Key(unit), f.modules)
+	c.observeRuntime(&f)
+	c.timers.unknownAges.update(work.Key(unit), f.Modules)
 	// Compute the following facts only in the states that need them. The hold plan matters while the equipment must be stopped. Outages and
 	// the pause between two writes of the blockers matter while the status has blockers or advice.
-	if isa88.Holds(stateOf(unit)) {
-		f.holdPlan = c.cachedHoldPlan(unit)
+	if isa88.Holds(decision.StateOf(unit)) {
+		f.HoldPlan = c.cachedHoldPlan(unit)
 	}
-	hasNextCommand := nextCommand(stateOf(unit)) != ""
+	hasNextCommand := decision.NextCommand(decision.StateOf(unit)) != ""
 	if hasNextCommand {
-		f.outages = c.Outages.Blockers(work.Key(unit))
+		f.Outages = c.Outages.Blockers(work.Key(unit))
 	}
 	if hasNextCommand || unit.Status.Advice != nil {
-		f.blockersPausedFor = blockerPause - c.observeBlockerAge(unit)
+		f.BlockersPausedFor = blockerPause - c.observeBlockerAge(unit)
 	}
-	f.monitorOnly = plantconfig.AllMonitorOnly(unit, c.Index.ControlModulesOf(work.Key(unit)))
-	f.moduleAtBroker = c.Index.ModuleAtBroker(unit)
-	f.unsupervised = c.checkSupervision(unit, modules)
+	f.MonitorOnly = plantconfig.AllMonitorOnly(unit, c.Index.ControlModulesOf(work.Key(unit)))
+	f.ModuleAtBroker = c.Index.ModuleAtBroker(unit)
+	f.Unsupervised = c.checkSupervision(unit, modules)
 	return f
 }
 
@@ -190,25 +195,23 @@ func (c *Controller) observeBlockerAge(unit *v1alpha1.Unit) time.Duration {
 	return c.timers.blockerAges.age(work.Key(unit), observedState{uid: unit.UID, state: fingerprint})
 }
 
-// observeRuntime chooses the active runtime of a Unit and returns its facts. It also starts or stops the timer for a lost runtime. inState
-// is how long this process has seen the Unit in its state.
-func (c *Controller) observeRuntime(unit *v1alpha1.Unit, inState time.Duration, now time.Time) runtime {
+// observeRuntime chooses the active runtime of a Unit and adds its facts. It also starts or stops the timer for a lost runtime.
+func (c *Controller) observeRuntime(f *decision.Facts) {
+	unit := f.Unit
 	plan := c.Failover.Choose(unit)
-	serverJustStarted := c.timers.uptime() < awaitLimit
-	r := runtimeOf(plan, serverJustStarted)
-	r.skipped = c.updateSkipped(unit)
-	r.stepsExpired = stepsExpired(unit, inState, now)
-	r.bypasses = bypassesOf(unit, now)
-	if isa88.Transient(stateOf(unit)) {
+	serverJustStarted := c.timers.uptime() < failover.StartGrace
+	f.SetRuntime(plan, serverJustStarted)
+	r := &f.Runtime
+	r.Skipped = c.updateSkipped(unit)
+	if isa88.Transient(decision.StateOf(unit)) {
 		// A transient state ends when the runtime has applied this revision of the desired state.
-		r.revision = c.cache.desired.next(work.Key(unit), desiredStateOf(unit, r), r.reported.Desired).Revision
+		r.Revision = c.cache.desired.next(work.Key(unit), decision.DesiredStateOf(unit, *r), r.Reported.Desired).Revision
 	}
-	if r.inContact {
+	if r.InContact {
 		c.timers.runtimesLost.forget(work.Key(unit))
 	} else {
-		r.lostFor = c.timers.runtimesLost.age(work.Key(unit), observedState{uid: unit.UID})
+		r.LostFor = c.timers.runtimesLost.age(work.Key(unit), observedState{uid: unit.UID})
 	}
-	return r
 }
 
 // cachedHoldPlan returns the digest of a Unit's hold plan from the caches.
@@ -232,10 +235,17 @@ func (c *Controller) cachedSpecs(namespace string) plantconfig.SpecLookup {
 	return plantconfig.NewSpecLookup(func(name string) *v1alpha1.IOModule { return c.Modules.Get(namespace, name) }, c.Profiles.Get)
 }
 
-// seconds returns the Unix time, or 0 for nil.
-func seconds(t *metav1.Time) int64 {
-	if t == nil {
-		return 0
+// cachedTag returns a tag from spec.tags of one of the Unit's ControlModules, or the zero value. path is CONTROLMODULE/TAG.
+func (c *Controller) cachedTag(unit *v1alpha1.Unit, path string) v1alpha1.Tag {
+	key := runtimeapi.ParseTagKey(path)
+	controlModule := c.ControlModules.Get(unit.Namespace, key.ControlModule)
+	if controlModule == nil || controlModule.Spec.UnitRef.Name != unit.Name {
+		return v1alpha1.Tag{}
 	}
-	return t.Unix()
+	for i := range controlModule.Spec.Tags {
+		if tag := &controlModule.Spec.Tags[i]; tag.Name == key.Name {
+			return *tag
+		}
+	}
+	return v1alpha1.Tag{}
 }

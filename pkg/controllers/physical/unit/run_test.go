@@ -5,37 +5,21 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
-	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
-
-// Req: E-11
-func TestToleranceOutlastsReportsFromBeforeTheRun(t *testing.T) {
-	s := newScene(isa88.Held)
-	require.Empty(t, s.apply([]string{"has an interlock", "interlock allows the drain", "interlock trips"}))
-	before := s.runtime().Reported
-	require.Empty(t, s.apply([]string{"permissive tolerates overfill", "manual RESTART"}))
-
-	earlierRun := *s.runtime().Reported.Desired
-	earlierRun.Run = &v1alpha1.UnitRun{Manual: &v1alpha1.ManualRun{CommandID: "earlier"}}
-	s.runtime().Reported = before
-	for _, s.runtime().Reported.Desired = range []*runtimeapi.DesiredState{nil, before.Desired, &earlierRun} {
-		status := decide(s.facts(false)).status
-		assert.Equal(t, v1alpha1.UnitRunning, status.State)
-		assert.Equal(t, []string{"overfill"}, status.Run.Manual.Tolerated)
-	}
-}
 
 // Req: E-11
 func TestManualRunEndsAlthoughClockIsSetBack(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		p.idleWriters(writerOf("mixer", 1))
 		p.change("mixer", func(u *v1alpha1.Unit) {
-			u.Status.LastCommand = command(v1alpha1.CommandStart)
+			u.Status.LastCommand = &v1alpha1.UnitCommandRecord{
+				ID: "1", Command: v1alpha1.CommandStart, Actor: "alice", Reason: "batch 7", RequestedAt: at(0),
+				Outcome: v1alpha1.CommandAccepted,
+			}
 			u.Status.LastCommand.RequestedAt = new(metav1.Now())
 			u.Status.LastCommand.ManualFor = &metav1.Duration{Duration: time.Minute}
 		})
@@ -46,14 +30,4 @@ func TestManualRunEndsAlthoughClockIsSetBack(t *testing.T) {
 		time.Sleep(time.Second)
 		assert.Equal(t, v1alpha1.HoldCauseManual, p.want("mixer", isa88.Held).Status.Hold.Cause())
 	})
-}
-
-// Req: S-23
-func TestClearSendsTheStopAgain(t *testing.T) {
-	unit := unitIn(isa88.Stopped)
-	unit.Status.LastCommand = &v1alpha1.UnitCommandRecord{ID: "clear", Command: v1alpha1.CommandClear, Outcome: v1alpha1.CommandDone}
-	unit.Status.RecentCommands = []v1alpha1.UnitCommandRecord{{ID: "stop", Command: v1alpha1.CommandStop, Outcome: v1alpha1.CommandDone}}
-	desired := desiredStateOf(unit, runtime{})
-	assert.Equal(t, "clear", desired.Command)
-	assert.True(t, desired.Clear)
 }

@@ -43,7 +43,11 @@ func (p *plant) wantSkipped(unit string, want ...string) {
 	p.t.Helper()
 	p.settle(unit)
 	desiredStates := p.runtimes.desiredStates(unit)
-	assert.Equal(p.t, want, qualifiedNames(desiredStates[len(desiredStates)-1].Skipped), unit)
+	var skipped []string
+	for _, tag := range desiredStates[len(desiredStates)-1].Skipped {
+		skipped = append(skipped, tag.Path())
+	}
+	assert.Equal(p.t, want, skipped, unit)
 }
 
 // Req: S-13

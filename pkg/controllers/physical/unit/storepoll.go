@@ -18,6 +18,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit/decision"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
@@ -80,7 +81,7 @@ func (c *Controller) pollStore(ctx context.Context) unreadable {
 		fields.OneTermNotEqualSelector(v1alpha1.UnitStateField, string(v1alpha1.UnitHeld)),
 	)
 	err := inPages(ctx, c.Client.Units(metav1.NamespaceAll).List, selector, func(unit *v1alpha1.Unit) {
-		if !isa88.Holdable(stateOf(unit)) {
+		if !isa88.Holdable(decision.StateOf(unit)) {
 			return
 		}
 		if active[unit.Namespace] == nil {

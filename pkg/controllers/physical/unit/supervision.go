@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit/decision"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
@@ -61,7 +62,7 @@ func (c *Controller) failureChanged(object failure.Object, source failure.Source
 
 // checkSupervision returns why the server may miss a fault of the Unit, or "". It also updates the Tracker: the Unit inherits a failure
 // while an object that it needs has failed.
-func (c *Controller) checkSupervision(unit *v1alpha1.Unit, modules []module) string {
+func (c *Controller) checkSupervision(unit *v1alpha1.Unit, modules []decision.Module) string {
 	if c.Tracker.Empty() {
 		return ""
 	}
@@ -91,7 +92,7 @@ func (c *Controller) checkSupervision(unit *v1alpha1.Unit, modules []module) str
 }
 
 // dependencies returns the objects from which the server learns of the Unit's faults.
-func (c *Controller) dependencies(unit *v1alpha1.Unit, modules []module) []failure.Object {
+func (c *Controller) dependencies(unit *v1alpha1.Unit, modules []decision.Module) []failure.Object {
 	var objects []failure.Object
 	add := func(kind failure.Kind, name string) {
 		if name != "" {
@@ -103,11 +104,11 @@ func (c *Controller) dependencies(unit *v1alpha1.Unit, modules []module) []failu
 		add(failure.ControlModule, controlModule.Name)
 	}
 	for _, m := range modules {
-		stored := c.Modules.Get(unit.Namespace, m.name)
+		stored := c.Modules.Get(unit.Namespace, m.Name)
 		if stored == nil {
 			continue // A missing IOModule can hide no fault, because its absence holds the Unit anyway.
 		}
-		add(failure.IOModule, m.name)
+		add(failure.IOModule, m.Name)
 		add(failure.DeviceProfile, plantconfig.ProfileName(&stored.Spec))
 		add(failure.Pod, stored.Status.ProbePodName)
 		// A probe's ConfigMap has the name of its pod.

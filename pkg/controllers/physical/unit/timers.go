@@ -7,6 +7,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit/decision"
 )
 
 // timers has the clocks, and all durations that this leader measures.
@@ -95,4 +97,36 @@ func (s *stateAges) forget(key types.NamespacedName) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.seen, key)
+}
+
+// unknownAges measures with a monotonic clock how long each device has been unknown. It does so for each Unit separately, because the
+// runtime of one Unit may still read a device that the runtime of another Unit does not.
+type unknownAges struct {
+	clock clock.PassiveClock
+
+	mu    sync.Mutex
+	since map[types.NamespacedName]map[types.UID]time.Time
+}
+
+// update sets UnknownFor in the modules of a Unit that are unknown now. It forgets all other devices, so that their time begins at 0 when
+// they become unknown again.
+func (a *unknownAges) update(unit types.NamespacedName, modules []decision.Module) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	since := map[types.UID]time.Time{}
+	for i, m := range modules {
+		if !m.Unknown() {
+			continue
+		}
+		at, seen := a.since[unit][m.UID]
+		if !seen {
+			at = a.clock.Now()
+		}
+		since[m.UID] = at
+		modules[i].UnknownFor = a.clock.Since(at)
+	}
+	delete(a.since, unit)
+	if len(since) > 0 {
+		a.since[unit] = since
+	}
 }

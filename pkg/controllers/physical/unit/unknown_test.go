@@ -86,16 +86,3 @@ func TestOverrideOfUnknownEndsWhenRuntimeReads(t *testing.T) {
 		assert.Empty(t, p.want("reactor", isa88.Running).Status.Overridden)
 	})
 }
-
-// Req: P-16c
-func TestRuntimeReplacesNoFirstMeasurement(t *testing.T) {
-	m := &v1alpha1.IOModule{}
-	m.CreationTimestamp = *at(0)
-	assert.False(t, wasProbed(m), "without a status")
-	m.Status.LastTransitionTime = at(0)
-	assert.False(t, wasProbed(m), "Unknown since its creation")
-	m.Status.LastTransitionTime = at(time.Minute)
-	assert.True(t, wasProbed(m))
-	m.Spec.Protocol = v1alpha1.ProtocolSimulation
-	assert.False(t, wasProbed(m), "a simulation")
-}

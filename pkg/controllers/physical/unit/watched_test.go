@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/internal/failover"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
@@ -37,7 +38,7 @@ func TestNewLeaderTrustsNoRunWithoutRuntime(t *testing.T) {
 			p.runtimes.away["mixer"] = true
 			p.lead()
 			// The mark must outlast the time for which a new leader waits for runtimes.
-			time.Sleep(2 * awaitLimit)
+			time.Sleep(2 * failover.StartGrace)
 			p.want("mixer", state)
 			assert.NotEmpty(t, p.runtimes.desiredStates("mixer"), state)
 			for _, desired := range p.runtimes.desiredStates("mixer") {

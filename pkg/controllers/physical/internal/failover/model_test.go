@@ -18,7 +18,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -156,7 +155,7 @@ func (m *model) restart(downtime time.Duration) {
 
 func (m *model) store(change func(*v1alpha1.UnitStatus)) {
 	m.unit = m.unit.DeepCopy()
-	m.unit.ResourceVersion = strconv.FormatInt(runtimeclient.RevisionOf(m.unit)+1, 10)
+	m.unit.ResourceVersion = strconv.FormatInt(runtimeapi.RevisionOf(m.unit)+1, 10)
 	change(&m.unit.Status)
 }
 
@@ -398,7 +397,7 @@ func (m *model) runUnitController() {
 	m.situations[plan.situation] = true
 	server.unitAt = m.now + cmp.Or(plan.Recheck, never)
 	sendDesired := func(stored *v1alpha1.Unit) {
-		revision := runtimeclient.RevisionOf(stored)
+		revision := runtimeapi.RevisionOf(stored)
 		if server.sentDesired == nil || revision >= server.sentDesired.Revision {
 			active := string(stored.Status.RuntimePodUID)
 			server.sentDesired = &runtimeapi.DesiredState{Revision: revision, ActiveRuntime: active, Phase: plan.Phase(stateOf(stored))}

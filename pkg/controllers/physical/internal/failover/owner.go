@@ -11,7 +11,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeclient"
 )
 
 // Owner serializes the decisions of two controllers. One calls Choose to select the active runtime of a Unit, and the other calls PlanPods
@@ -107,7 +106,7 @@ func (o *Owner) PlanPods(unit *v1alpha1.Unit, pods []Pod, mayStartEarly bool) Po
 	defer o.mu.Unlock()
 	r := o.recordOf(unit)
 	// Use the Unit from the last Choose if the caller's cache is older.
-	if r.unit != nil && runtimeclient.RevisionOf(r.unit) > runtimeclient.RevisionOf(unit) {
+	if r.unit != nil && runtimeapi.RevisionOf(r.unit) > runtimeapi.RevisionOf(unit) {
 		unit = r.unit
 	}
 	contacts := o.contacts(work.Key(unit))

@@ -130,15 +130,9 @@ func TestDiscoverCommandShowsNewSweep(t *testing.T) {
 	c.expectNoLeaks(t)
 	c.waitForPending(t, p.Node("known"))
 	c.waitForSweep(t)
-	c.editCluster(t, `{"paused":true}`)
-	output, err := plugin(t, "cluster", "discover", clusterName, "-n", c.namespace)
-	assert.Error(t, err, "a paused cluster")
-	assert.Contains(t, output, "paused", "a paused cluster")
-	c.editCluster(t, `{"paused":false}`)
-	// The change causes a sweep too. After this one, the next periodic sweep would be a minute later.
-	c.sweepAgain(t)
+	// The next periodic sweep is a minute later.
 	require.NoError(t, p.Heal("new"))
-	output = mustPlugin(t, "cluster", "discover", clusterName, "-n", c.namespace)
+	output := mustPlugin(t, "cluster", "discover", clusterName, "-n", c.namespace)
 	assert.True(t, containsAll(output, "4 addresses", "3 responded", "1 registered", host(p.Node("known")),
 		host(p.Node("new")), host(p.Node("weak")), "serial"), "shown is\n%s", output)
 	// The command waited for its own sweep.
@@ -154,4 +148,8 @@ func TestDiscoverCommandShowsNewSweep(t *testing.T) {
 	_, err = c.machines.Get(t.Context(), p.Node("weak").Hardware().UUID, metav1.GetOptions{})
 	assert.True(t, apierrors.IsNotFound(err), "a weak machine was registered: %v", err)
 	expectNoConfiguration(t, p.Node("known"), p.Node("new"), p.Node("weak"))
+	c.editCluster(t, `{"paused":true}`)
+	output, err = plugin(t, "cluster", "discover", clusterName, "-n", c.namespace)
+	assert.Error(t, err, "a paused cluster")
+	assert.Contains(t, output, "paused", "a paused cluster")
 }

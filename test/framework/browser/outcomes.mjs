@@ -32,7 +32,8 @@ await run(async page => {
     await leave(form)
     await outcome(title).waitFor()
   }
-  const cancel = form => form.getByRole('button', { name: 'Cancel' }).click()
+  // The form closes by itself when its action is done. On a busy computer, that can happen while click waits for a stable button.
+  const cancel = form => form.getByRole('button', { name: 'Cancel' }).evaluateAll(found => found[0]?.click())
   const escape = () => page.keyboard.press('Escape')
   const ask = async (title, label, verb, leave = cancel) => {
     await button(label).click()

@@ -70,6 +70,7 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 			imports: module + "/pkg/registry/b",
 			want:    "imports pkg/registry/b",
 		},
+		{name: "admission imports the console", file: "pkg/admission/a.go", imports: module + "/pkg/console/access", want: "may import"},
 		{name: "physical imports talos", file: "pkg/controllers/physical/a/a.go", imports: module + "/pkg/controllers/talos/b",
 			want: "pkg/controllers/physical may import"},
 		{name: "decision imports its controller", file: "pkg/controllers/physical/unit/decision/a.go",

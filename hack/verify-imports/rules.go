@@ -22,7 +22,7 @@ func rules() []rule {
 	const plugin = "pkg/cli"
 	const outputs = "pkg/unitruntime/outputs"
 	var (
-		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/console/stationname", "pkg/util"}
+		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/stationname", "pkg/util"}
 		validation = []string{"pkg/validation/physicalrules", "pkg/validation/talosrules"}
 		wording    = []string{"pkg/talos/machinename", "pkg/talos/machinerisk", "pkg/talos/machinestate", "pkg/validation/refusal"}
 		types      = slices.Concat([]string{"apis", "pkg/device/protocol", "pkg/isa18"}, wording, validation, foundation)
@@ -57,7 +57,7 @@ func rules() []rule {
 		{path: "pkg/driver"},
 		{path: "pkg/driver/internal/memorytest", imports: []string{"pkg/testkit"}},
 		{path: "pkg/isa88"},
-		{path: "pkg/console/stationname"},
+		{path: "pkg/stationname"},
 		{path: "pkg/util"},
 		{path: "pkg/version"},
 		{path: "artifacts"},

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
-	"github.com/fieldplane/fieldplane/pkg/console/stationname"
+	"github.com/fieldplane/fieldplane/pkg/stationname"
 )
 
 // The RBAC verbs for approvals and commands.

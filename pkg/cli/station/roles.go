@@ -3,8 +3,8 @@ package station
 import (
 	"fmt"
 
-	"github.com/fieldplane/fieldplane/pkg/console/stationname"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
+	"github.com/fieldplane/fieldplane/pkg/stationname"
 )
 
 // role is what a station may do without a login.

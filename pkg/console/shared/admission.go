@@ -12,7 +12,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/pkg/console"
-	"github.com/fieldplane/fieldplane/pkg/console/stationname"
+	"github.com/fieldplane/fieldplane/pkg/stationname"
 	"github.com/fieldplane/fieldplane/pkg/version"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
-	"github.com/fieldplane/fieldplane/pkg/console/stationname"
+	"github.com/fieldplane/fieldplane/pkg/stationname"
 )
 
 // userLabel returns the name by which operators know a user.

@@ -140,7 +140,7 @@ func (c Command) Stored(ctx context.Context) (*physical.UnitCommand, error) {
 
 func (c Command) request() *physical.UnitCommand {
 	if c.Spec.Command.Stops() {
-		// The server does this too. But a very large request loses its priority, and an older server would refuse the reason.
+		// The server does this too. But a very large request loses its priority.
 		c.Spec.Reason = physicalrules.CleanReason(c.Spec.Reason)
 	}
 	return &physical.UnitCommand{

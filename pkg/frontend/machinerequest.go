@@ -57,7 +57,8 @@ func (r MachineRequest) Explain(err error) error {
 	refusal := "the server refuses: " + Clean(err.Error())
 	switch {
 	case NotServed(err):
-		failed.Problem, failed.Advice = r.explainNotServed()
+		failed.Problem = "this cluster does not serve the API group talos.fieldplane.dev"
+		failed.Advice = "Check that fieldplane is installed and that you use the right cluster: kubectl get apiservice " + TalosAPIService
 	case r.Machine != "" && NotFound(err, r.Machine):
 		failed.Problem = fmt.Sprintf("there is no machine %s in namespace %s", Clean(r.Machine), r.Namespace)
 		failed.Advice = "Choose the namespace with -n. List machines with: kubectl get talosmachines -A"
@@ -100,21 +101,6 @@ func (r MachineRequest) Explain(err error) error {
 			r.Namespace, r.getArguments())
 	}
 	return failed
-}
-
-func (r MachineRequest) explainNotServed() (problem, advice string) {
-	// An unknown subresource suggests an old server. That does not apply to approval, which every version serves.
-	mayNeedNewerServer := r.Permission.Subresource != "" && r.Permission != approvePermission()
-	if mayNeedNewerServer {
-		problem = fmt.Sprintf("the fieldplane server of this cluster does not know %s/%s",
-			r.Permission.Resource, r.Permission.Subresource)
-		advice = "Update the server. It is older than this plugin: kubectl fieldplane --version"
-		return problem, advice
-	}
-	problem = "this cluster does not serve the API group talos.fieldplane.dev"
-	advice = "Check that fieldplane is installed and that you use the right cluster: kubectl get apiservice " +
-		TalosAPIService
-	return problem, advice
 }
 
 func (r MachineRequest) explainReadPermission() string {

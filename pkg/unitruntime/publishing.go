@@ -13,8 +13,7 @@ func (r *Runtime) newPublisher() *publish.Publisher {
 	o := &r.options
 	return publish.New(publish.Options{
 		Network: o.Brokers, Namespace: o.Namespace, Changes: &r.changes, Clock: o.Clock, Log: o.Log, Registry: o.Registry,
-		// 0 is left out, because runtimes of earlier versions begin with it.
-		FirstBdSeq: uint8(1 + crc32.ChecksumIEEE([]byte(o.BootID))%255),
+		FirstBdSeq: uint8(crc32.ChecksumIEEE([]byte(o.BootID))),
 		Subscribe: func(tags []*config.Tag, handle func([]values.Change)) func() {
 			return r.store.Subscribe(tags, handle).Cancel
 		},

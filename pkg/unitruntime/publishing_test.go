@@ -140,8 +140,7 @@ func TestWaitingConfigStillEndsPublishing(t *testing.T) {
 func TestEachRuntimeBeginsWithAnotherBdSeq(t *testing.T) {
 	Bubble(t, func(t *testing.T, s *Site) {
 		_, _, history := s.StartBroker()
-		// Earlier versions begin with 0.
-		used := []string{"0 Good"}
+		var used []string
 		for i, pod := range []string{"a", "b", "c"} {
 			s.Shutdown()
 			s.Pod = pod

@@ -60,7 +60,7 @@ func TestConfigShowsServerErrors(t *testing.T) {
 		"no role":            apierrors.NewConflict(group, plugintest.UUID, errors.New("render: machine role is not set")),
 		"server unavailable": apierrors.NewServiceUnavailable("192.0.2.10 does not answer"),
 		"silent machine":     unresponsiveMachine(),
-		"older server":       apierrors.NewGenericServerResponse(404, "get", group, plugintest.UUID, "404 page not found", 0, true),
+		"not served":         apierrors.NewGenericServerResponse(404, "get", group, plugintest.UUID, "404 page not found", 0, true),
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSession()

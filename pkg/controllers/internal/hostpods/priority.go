@@ -9,8 +9,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podspec"
 )
 
-// PriorityClass returns the class of a new probe or runtime, or "" if name is empty. While an existing one lacks the class, as during an
-// upgrade, the result is the variant that does not preempt. Otherwise a full cluster could evict the runtime of a running Unit.
+// PriorityClass returns the class of a new probe or runtime, or "" if name is empty. While an existing one lacks the class, as after a
+// change of the flag or the template, the result is the variant that does not preempt. Otherwise a full cluster could evict the runtime
+// of a running Unit.
 func PriorityClass(name string, existing []*corev1.Pod) string {
 	lacksClass := func(pod *corev1.Pod) bool {
 		runs := pod.DeletionTimestamp == nil && pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
 
@@ -30,7 +31,7 @@ type writeLimits struct {
 }
 
 // writeLimit is the remaining allowance of an IOModule.
-type writeLimit struct{ chatter, returns bucket }
+type writeLimit struct{ chatter, returns *rate.Limiter }
 
 func newWriteLimits(c clock.PassiveClock) *writeLimits {
 	return &writeLimits{clock: c, modules: map[types.NamespacedName]*writeLimit{}}
@@ -54,15 +55,22 @@ func (p *writeLimits) reserve(key types.NamespacedName, before, after *v1alpha1.
 	allowance := p.modules[key]
 	if allowance == nil {
 		allowance = &writeLimit{
-			chatter: bucket{burst: chatterBurst, interval: chatterInterval},
-			returns: bucket{burst: returnBurst, interval: returnInterval},
+			chatter: rate.NewLimiter(rate.Every(chatterInterval), chatterBurst),
+			returns: rate.NewLimiter(rate.Every(returnInterval), returnBurst),
 		}
 		p.modules[key] = allowance
 	}
+	limiter := allowance.returns
 	if before.State == after.State {
-		return allowance.chatter.take(p.clock.Now())
+		limiter = allowance.chatter
 	}
-	return allowance.returns.take(p.clock.Now())
+	now := p.clock.Now()
+	reservation := limiter.ReserveN(now, 1)
+	wait := reservation.DelayFrom(now)
+	if wait > 0 {
+		reservation.CancelAt(now)
+	}
+	return wait
 }
 
 // forget removes a deleted IOModule.
@@ -70,26 +78,4 @@ func (p *writeLimits) forget(key types.NamespacedName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.modules, key)
-}
-
-// bucket is a token bucket.
-type bucket struct {
-	burst    int
-	interval time.Duration
-	// full is the time at which the bucket is full again.
-	full time.Time
-}
-
-// take takes a token, or returns the time until the next one.
-func (b *bucket) take(now time.Time) time.Duration {
-	if b.full.Before(now) {
-		b.full = now
-	}
-	// Each token that is taken moves full one interval ahead. The bucket is empty when full is burst intervals away.
-	after := b.full.Add(b.interval)
-	if wait := after.Sub(now) - time.Duration(b.burst)*b.interval; wait > 0 {
-		return wait
-	}
-	b.full = after
-	return 0
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/time/rate"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
@@ -23,7 +24,7 @@ func newSession(c clock.WithTicker) *session {
 		unit:     mixer(), pod: podFacts{uid: "p1", unitUID: "uid-of-mixer"}, clock: c, listening: &listeningClock{clock: c},
 		progresses: &progresses{clock: c, byUnit: map[types.UID]reportedProgress{}},
 		changed:    func(types.NamespacedName) {}, wakeups: make(chan struct{}, 1),
-		yields: func() bool { return false },
+		yields: func() bool { return false }, changeLimit: rate.NewLimiter(rate.Every(changeInterval), changeBurst),
 	}
 }
 

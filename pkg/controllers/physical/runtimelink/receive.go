@@ -3,7 +3,6 @@ package runtimelink
 import (
 	"context"
 	"reflect"
-	"time"
 
 	"k8s.io/klog/v2"
 
@@ -65,9 +64,9 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 	if !stateChanged && !contactChanged {
 		return false
 	}
-	allowed := s.changes.allow(s.clock.Now())
+	allowed := s.changeLimit.AllowN(s.clock.Now(), 1)
 	if !allowed {
-		s.changes.pending = true
+		s.changePending = true
 	}
 	return allowed
 }
@@ -114,24 +113,4 @@ func sameReportedState(a, b runtimeapi.ReportedState) bool {
 // actsAsActive reports whether a runtime regards itself as the active one.
 func actsAsActive(reported *runtimeapi.ReportedState) bool {
 	return reported.IsActiveRuntime && !reported.SteppedDown
-}
-
-// changeLimit is a token bucket that holds changeBurst tokens, and gains one in each changeInterval.
-type changeLimit struct {
-	// nextAt represents the tokens: each changeInterval between nextAt and now is one token. Taking a token moves nextAt forward.
-	nextAt time.Time
-	// pending is true if the limit has held back a change, which check must still announce.
-	pending bool
-}
-
-// allow takes a token, and returns false if there is none.
-func (l *changeLimit) allow(now time.Time) bool {
-	if earliest := now.Add(-changeBurst * changeInterval); l.nextAt.Before(earliest) {
-		l.nextAt = earliest
-	}
-	if !l.nextAt.Add(changeInterval).Before(now) {
-		return false
-	}
-	l.nextAt = l.nextAt.Add(changeInterval)
-	return true
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"golang.org/x/time/rate"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -78,6 +79,7 @@ func (c *Controller) startSessions(
 			terminating: deleting[uid],
 			progresses:  c.progresses,
 			changed:     c.Changed,
+			changeLimit: rate.NewLimiter(rate.Every(changeInterval), changeBurst),
 			untrusted:   c.Untrusted,
 			yields:      work.Yield(c.UrgentWaits, longestYield, c.Clock),
 			runtime:     c.Connect(unit.Namespace, net.JoinHostPort(pod.address, strconv.Itoa(runtimeapi.Port))),

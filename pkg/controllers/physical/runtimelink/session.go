@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
 
@@ -109,7 +110,9 @@ type session struct {
 	hadContact bool
 	// terminating is true while the pod is being deleted.
 	terminating bool
-	changes     changeLimit
+	changeLimit *rate.Limiter
+	// changePending is true if changeLimit has held back a change, which check must still announce.
+	changePending bool
 }
 
 // start begins to receive the reported state and to send the desired state.
@@ -159,9 +162,9 @@ func (s *session) updateContact() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	contact := s.hasContact()
-	changed := contact != s.hadContact || s.changes.pending
+	changed := contact != s.hadContact || s.changePending
 	s.hadContact = contact
-	s.changes.pending = false
+	s.changePending = false
 	return changed
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/controllers"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // controllerRun is the goroutine in which the controllers run. A post-start hook starts it, and a pre-shutdown hook stops it. If the
@@ -82,10 +83,7 @@ func retryUntilDone(ctx context.Context, do func(context.Context) error, clock c
 			return true
 		}
 		klog.ErrorS(err, "The controllers do not start yet")
-		select {
-		case <-clock.After(restartPause):
-		case <-ctx.Done():
-		}
+		wakeup.Wait(ctx, clock, restartPause, nil)
 	}
 	return false
 }

@@ -130,7 +130,7 @@ func (i *Installation) recognize(ctx context.Context) bool {
 			return true
 		}
 		if lostRace(err) {
-			i.pause(ctx, racePause)
+			wakeup.Wait(ctx, i.Clock, racePause, nil)
 			continue
 		}
 		// Log a new problem at once, and repeat an unchanged one only after recordPeriod.
@@ -142,16 +142,9 @@ func (i *Installation) recognize(ctx context.Context) bool {
 		if errors.As(err, new(refusedError)) {
 			pause = refusedPause
 		}
-		i.pause(ctx, pause)
+		wakeup.Wait(ctx, i.Clock, pause, nil)
 	}
 	return false
-}
-
-func (i *Installation) pause(ctx context.Context, pause time.Duration) {
-	select {
-	case <-i.Clock.After(pause):
-	case <-ctx.Done():
-	}
 }
 
 // lostRace reports whether another server has written the identity or the record first.

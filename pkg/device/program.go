@@ -58,9 +58,9 @@ func (m *Monitor) FollowHeartbeat(ctx context.Context, read Read) {
 	for ctx.Err() == nil {
 		switch wait := m.untilHeartbeat(); {
 		case m.State().Failing:
-			m.sleep(ctx, m.currentHeartbeat().usualPause(), m.heartbeatWakeup)
+			wakeup.Wait(ctx, m.options.Clock, m.currentHeartbeat().usualPause(), m.heartbeatWakeup)
 		case wait > 0:
-			m.sleep(ctx, wait, m.heartbeatWakeup)
+			wakeup.Wait(ctx, m.options.Clock, wait, m.heartbeatWakeup)
 		default:
 			m.readHeartbeat(ctx, read)
 		}
@@ -76,7 +76,7 @@ func (m *Monitor) SampleHeartbeat(ctx context.Context, read Read) {
 	gotValue := m.readHeartbeat(ctx, read)
 	// The heartbeat is polled fast as long as a proof of life is wanted and has not arrived.
 	if gotValue && m.currentHeartbeat().pollsFast() {
-		m.sleep(ctx, m.untilHeartbeat(), nil)
+		wakeup.Wait(ctx, m.options.Clock, m.untilHeartbeat(), nil)
 		m.readHeartbeat(ctx, read)
 	}
 }
@@ -120,15 +120,4 @@ func (m *Monitor) readHeartbeat(ctx context.Context, read Read) bool {
 		m.options.ProgramChanged()
 	}
 	return err == nil
-}
-
-// sleep waits for a duration, a wake-up or the end of ctx.
-func (m *Monitor) sleep(ctx context.Context, d time.Duration, woken <-chan struct{}) {
-	timer := m.options.Clock.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-woken:
-	case <-timer.C():
-	}
 }

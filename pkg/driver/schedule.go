@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // Schedule describes a read that its caller repeats.
@@ -60,10 +62,8 @@ func ReadUntilSettled(
 		if len(pending) == 0 {
 			break
 		}
-		select {
-		case <-ctx.Done():
+		if !wakeup.Sleep(ctx, pendingPause) {
 			return nil, ctx.Err()
-		case <-time.After(pendingPause):
 		}
 		results, err := read(ctx, pending)
 		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {

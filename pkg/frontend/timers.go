@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // Timers are the clock and the ways to wait. Tests replace them.
@@ -29,10 +31,6 @@ func RealTimers() Timers {
 }
 
 func pause(ctx context.Context, duration time.Duration) error {
-	select {
-	case <-time.After(duration):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	wakeup.Sleep(ctx, duration)
+	return ctx.Err()
 }

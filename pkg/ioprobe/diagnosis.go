@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // maxDiagnosisBytes is the maximum size of a request for a diagnosis in bytes.
@@ -107,7 +108,7 @@ func (s *supervisor) inReaderQueue(ctx context.Context, use func(context.Context
 				return err
 			}
 		}
-		if s.State().Lost() || !wire.Sleep(ctx, s.clock, recoveryPollInterval) {
+		if s.State().Lost() || !wakeup.Wait(ctx, s.clock, recoveryPollInterval, nil) {
 			return errors.New("the device no longer responds to checks")
 		}
 	}

@@ -229,13 +229,3 @@ func (j *Journal) noteHead(head int64) {
 	defer j.mu.Unlock()
 	j.knownHead = max(j.knownHead, head)
 }
-
-// wait waits for a time or for a signal, which may be nil. It reports whether ctx is still active.
-func wait(ctx context.Context, duration time.Duration, signal <-chan struct{}) bool {
-	select {
-	case <-ctx.Done():
-	case <-signal:
-	case <-time.After(duration):
-	}
-	return ctx.Err() == nil
-}

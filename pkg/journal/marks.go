@@ -76,7 +76,7 @@ type observation struct {
 }
 
 func (j *Journal) keepMark(ctx context.Context) {
-	for wait(ctx, markInterval, nil) {
+	for wakeup.Sleep(ctx, markInterval) {
 		// Let a renewal finish when ctx ends. A cancelled write could still arrive later, and overwrite the final mark that Stop writes.
 		renewCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), markTimeout)
 		if err := j.renewMark(renewCtx); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // Store is like Record, but bypasses the queue in memory, and returns when the database has the records. It serves the events that a Unit's
@@ -42,7 +43,7 @@ func (j *Journal) Store(ctx context.Context, records ...*v1alpha1.JournalRecord)
 		return nil
 	}
 	// Pause before the next caller gets its turn, so that the queue can use the database too.
-	defer wait(ctx, writePause, nil)
+	defer wakeup.Sleep(ctx, writePause)
 	err := j.append(ctx, entries)
 	if err == nil {
 		j.chargeEquipment(namespace, bytes)

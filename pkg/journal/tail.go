@@ -7,6 +7,10 @@ import (
 	"sort"
 	"sync/atomic"
 	"time"
+
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -78,10 +82,10 @@ func (j *Journal) keepTail(ctx context.Context) {
 		// No other process writes records, so polling can be slow.
 		interval = checkInterval
 	}
-	for wait(ctx, interval, j.appended) {
+	for wakeup.Wait(ctx, clock.RealClock{}, interval, j.appended) {
 		j.readTail(ctx)
 		// During a burst, one query covers several appends.
-		wait(ctx, gatherDelay, nil)
+		wakeup.Sleep(ctx, gatherDelay)
 	}
 }
 

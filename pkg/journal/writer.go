@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"k8s.io/klog/v2"
+	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
@@ -52,17 +53,17 @@ func (j *Journal) keepWriting(ctx context.Context) {
 		switch {
 		case usage.Unfinished:
 			// More old records must be deleted. Continue soon even if the append has failed, because the database may just be full.
-			wait(ctx, writePause, nil)
+			wakeup.Sleep(ctx, writePause)
 		case appendErr != nil:
-			wait(ctx, retryDelay, nil)
+			wakeup.Sleep(ctx, retryDelay)
 		case count == batchRecords:
 			// More records are probably waiting.
 		case j.queue.length() > 0:
-			wait(ctx, gatherDelay, nil)
+			wakeup.Sleep(ctx, gatherDelay)
 		default:
 			// The queue is empty. Sleep until a record arrives, or until the next check that the database still works.
-			wait(ctx, checkInterval, j.recorded)
-			wait(ctx, gatherDelay, nil)
+			wakeup.Wait(ctx, clock.RealClock{}, checkInterval, j.recorded)
+			wakeup.Sleep(ctx, gatherDelay)
 		}
 	}
 }
@@ -113,7 +114,7 @@ func (j *Journal) batchOf(entries []Entry) Batch {
 // keepVerifying checks the whole database from time to time, to find damage in parts that no query reads.
 func (j *Journal) keepVerifying(ctx context.Context) {
 	failures := 0
-	for pause := time.Duration(0); wait(ctx, pause, j.lossFound); {
+	for pause := time.Duration(0); wakeup.Wait(ctx, clock.RealClock{}, pause, j.lossFound); {
 		began := time.Now()
 		_, err := j.Verify(ctx)
 		pause = max(verifyInterval, verifyFactor*time.Since(began))
@@ -167,7 +168,7 @@ func (j *Journal) flush() error {
 		const byAge = false
 		usage, _ := j.trim(ctx, byAge)
 		// Try again at once while trimming makes progress. Otherwise pause, and give up if the time is over.
-		if !usage.Unfinished && !wait(ctx, retryDelay, nil) {
+		if !usage.Unfinished && !wakeup.Sleep(ctx, retryDelay) {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -59,10 +60,8 @@ func reach(ctx context.Context, dial dialFunc, address string) error {
 		if attempt == reachAttempts {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !wakeup.Sleep(ctx, reachPause) {
 			return errors.Join(err, ctx.Err())
-		case <-time.After(reachPause):
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const acceptLong = `Show the actual and expected device identities of an IOModule, and prompt to accept the new device.
@@ -80,10 +81,7 @@ func (c *acceptCommand) awaitReplacement(ctx context.Context) (*v1alpha1.IOModul
 		if time.Now().After(deadline) || !c.unitReportsReplacement(ctx) {
 			return module, identity, err
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second):
-		}
+		wakeup.Sleep(ctx, time.Second)
 	}
 }
 

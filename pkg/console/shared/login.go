@@ -7,6 +7,8 @@ import (
 
 	"golang.org/x/oauth2"
 	"k8s.io/klog/v2"
+
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -78,10 +80,8 @@ func (l *login) keepRenewed(current tokens, renew func(context.Context, tokens) 
 	for current.refresh != "" {
 		// Renew after half of the remaining lifetime, so that a failure leaves time for further attempts.
 		renewAfter := max(time.Until(current.expiry)/2, minRenewal)
-		select {
-		case <-l.ctx.Done():
+		if !wakeup.Sleep(l.ctx, renewAfter) {
 			return current
-		case <-time.After(renewAfter):
 		}
 		// Finish the request even if the login ends, because the response can have a new refresh token.
 		renewed, err := renew(context.WithoutCancel(l.ctx), current)
@@ -113,10 +113,7 @@ func (l *login) revoke(refresh string, provider *Provider) {
 		if isLast {
 			return
 		}
-		select {
-		case <-l.retained.Done():
-		case <-time.After(pause):
-		}
+		wakeup.Sleep(l.retained, pause)
 	}
 }
 

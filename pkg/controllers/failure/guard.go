@@ -10,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -77,10 +78,8 @@ func GuardLoop(ctx context.Context, c clock.Clock, step string, object Object, l
 	err := run()
 	for pause := firstRetry; err != nil; pause = NextRetry(pause) {
 		report(ctx, step, object, err)
-		select {
-		case <-ctx.Done():
+		if !wakeup.Wait(ctx, c, pause, nil) {
 			return
-		case <-c.After(pause):
 		}
 		// The failure ends if the restarted loop runs for stableAfter.
 		ended := make(chan error)

@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 	"github.com/fieldplane/fieldplane/pkg/util/ranges"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // MaxSunSpecModels is the number of SunSpec models that a scan lists for a device at most.
@@ -219,10 +220,7 @@ func (s *unitSearch) adaptToTimeouts(ctx context.Context) bool {
 // awaitWarmUp pauses now and after each further connect, because a device may ignore requests for a while after a connect.
 func (s *unitSearch) awaitWarmUp(ctx context.Context) {
 	s.connectDelay = warmUpDelay
-	select {
-	case <-time.After(warmUpDelay):
-	case <-ctx.Done():
-	}
+	wakeup.Sleep(ctx, warmUpDelay)
 }
 
 // askKnown releases the current unit, and asks the known unit. It forgets a known unit that no longer responds.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // pause returns the time between two requests: the longest that a device of the endpoint needs. The caller holds mu.
@@ -54,18 +55,14 @@ func isLost(err error) bool {
 
 // sleep waits for a time or until the context ends.
 func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
+	if !wakeup.Sleep(ctx, d) {
 		return driver.LinkError(ctx.Err(), "waiting between two reads")
 	}
+	return nil
 }
 
 // sleepUntil waits until a time. It returns false if ctx ends first.
 func sleepUntil(ctx context.Context, t time.Time) bool {
 	remaining := time.Until(t)
-	return remaining <= 0 || sleep(ctx, remaining) == nil
+	return remaining <= 0 || wakeup.Sleep(ctx, remaining)
 }

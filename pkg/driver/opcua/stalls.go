@@ -13,6 +13,7 @@ import (
 	"github.com/gopcua/opcua/ua"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // An OPC UA server can be a gateway to several PLCs. If one PLC is dead, the gateway holds up every Read request that includes a node of
@@ -172,10 +173,8 @@ func (r *nodeReader) stall(a attribute, badAt time.Time) {
 // retryStalled tries one stalled node at a time, until none is left.
 func (c *connection) retryStalled(timeout time.Duration) {
 	for {
-		select {
-		case <-c.ctx.Done():
+		if !wakeup.Sleep(c.ctx, trialPause) {
 			return
-		case <-time.After(trialPause):
 		}
 		all, next := c.stalls.beginTrial()
 		if len(all) == 0 {

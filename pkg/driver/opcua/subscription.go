@@ -10,6 +10,7 @@ import (
 	"github.com/gopcua/opcua/ua"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // This file keeps the OPC UA subscription of a session alive. A subscription has one monitored item for each value that readers (the
@@ -80,10 +81,7 @@ func (w *worker) run(ctx context.Context, afterFailure bool) {
 	if afterFailure {
 		// Wait briefly, so that the call that has opened the session can finish. Subscribing may make the server close the connection
 		// again.
-		select {
-		case <-ctx.Done():
-		case <-time.After(quick):
-		}
+		wakeup.Sleep(ctx, quick)
 	}
 	for w.usable(ctx) {
 		w.unsubscribe(ctx)

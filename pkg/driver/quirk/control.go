@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // A diagnosis looks for requests that a device ignores. A timeout does not show whether the request is at fault or the device is dead. So
@@ -71,7 +72,7 @@ func (e *diagnosis) findShortPause(ctx context.Context) (time.Duration, bool) {
 	for _, milliseconds := range []time.Duration{0, 0, 20, 50, 100, 200, 500} {
 		trial := milliseconds * time.Millisecond
 		read := func(ctx context.Context) error {
-			sleep(ctx, trial)
+			wakeup.Sleep(ctx, trial)
 			return e.control(ctx)
 		}
 		twice := func(ctx context.Context) error {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -124,14 +125,14 @@ func (e *diagnosis) send(ctx context.Context, call func(context.Context) error) 
 	interrupted := started.IsZero() || ctx.Err() != nil
 	switch {
 	case err == nil:
-		sleep(ctx, restFactor*time.Since(started))
+		wakeup.Sleep(ctx, restFactor*time.Since(started))
 	case interrupted || !unusable(err):
 		// The cause is not this request, but for example a refused connection. Further experiments would show nothing.
 		e.ended = err
 	default:
 		// The device has ignored or garbled the request, or is busy. That is a result, so continue after the device has had time to
 		// recover.
-		sleep(ctx, min(time.Since(started)+failureRest, time.Until(e.until)))
+		wakeup.Sleep(ctx, min(time.Since(started)+failureRest, time.Until(e.until)))
 	}
 	return err
 }
@@ -201,11 +202,4 @@ func (e *diagnosis) recordRefusal(v value, err *driver.Error) {
 // unusable reports whether a request has got neither values nor a refusal of its addresses.
 func unusable(err error) bool {
 	return driver.IsUnusable(err) || driver.ReasonOf(err) == driver.ReasonDeviceBusy
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/line"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // usualPDU is the largest message (protocol data unit, PDU) of small CPUs. It applies until the first connection has negotiated a size.
@@ -159,10 +160,8 @@ func (e *endpoint) connectWithRetries(ctx context.Context, timeout time.Duration
 			return err
 		}
 		e.drop()
-		select {
-		case <-ctx.Done():
+		if !wakeup.Sleep(ctx, reconnectPause) {
 			return ctx.Err()
-		case <-time.After(reconnectPause):
 		}
 	}
 }

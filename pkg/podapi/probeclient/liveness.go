@@ -12,10 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"k8s.io/utils/clock"
-
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
-	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
@@ -70,7 +67,7 @@ func (l *liveness) watch(ctx context.Context) (watched context.Context, stop fun
 		// only one period, and the probe is not blamed for it.
 		for quiet := time.Duration(0); quiet < probeapi.ResponseTimeout; {
 			wait := min(wakeup.UntilTick(time.Now(), checkPeriod), probeapi.ResponseTimeout-quiet)
-			if !wire.Sleep(ctx, clock.RealClock{}, wait) {
+			if !wakeup.Sleep(ctx, wait) {
 				return
 			}
 			quiet += wait
@@ -109,7 +106,7 @@ func (l *liveness) startPings(ping func(context.Context) error) {
 	l.pinging.Go(func() {
 		defer cancel()
 		for ping(ctx) != nil {
-			if !wire.Sleep(ctx, clock.RealClock{}, probeapi.ProgressPeriod) {
+			if !wakeup.Sleep(ctx, probeapi.ProgressPeriod) {
 				break
 			}
 		}

@@ -6,6 +6,8 @@ import (
 
 	"github.com/go-logr/logr"
 	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // FirstDelay is the delay after the first failure.
@@ -44,22 +46,9 @@ func (f Follower[T]) Run(ctx context.Context) {
 			f.Log.V(2).Info("Cannot open the stream", "err", err.Error())
 		}
 		f.Failed(err)
-		if !Sleep(ctx, f.Clock, delay) {
+		if !wakeup.Wait(ctx, f.Clock, delay, nil) {
 			return
 		}
 		delay = min(2*delay, f.MaxDelay)
 	}
-}
-
-// Sleep waits for a duration, and returns false if ctx has ended.
-func Sleep(ctx context.Context, c clock.Clock, d time.Duration) bool {
-	if d > 0 {
-		timer := c.NewTimer(d)
-		defer timer.Stop()
-		select {
-		case <-ctx.Done():
-		case <-timer.C():
-		}
-	}
-	return ctx.Err() == nil
 }

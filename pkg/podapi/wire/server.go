@@ -11,6 +11,8 @@ import (
 	"github.com/go-logr/logr"
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -127,7 +129,7 @@ func ServeStream(w http.ResponseWriter, r *http.Request, s Stream) {
 			return
 		case <-s.Changes:
 			// Pause before a document and not after it, so that a single change needs no timer.
-			if !Sleep(r.Context(), s.Clock, pauseEnd.Sub(s.Clock.Now())) {
+			if !wakeup.Wait(r.Context(), s.Clock, pauseEnd.Sub(s.Clock.Now()), nil) {
 				return
 			}
 			document = s.Next(false)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
-	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
@@ -102,7 +101,7 @@ func read[T any](ctx context.Context, c Client, body io.Reader, limit int, docum
 	for lines.Scan() {
 		// Wait if the peer sends too fast. No document is lost, because unread ones stay in the buffers of the connection. The limiter
 		// measures real time, so this wait does not use c.Clock.
-		if !Sleep(ctx, clock.RealClock{}, limiter.Reserve().Delay()) {
+		if !wakeup.Sleep(ctx, limiter.Reserve().Delay()) {
 			return ctx.Err()
 		}
 		var document T

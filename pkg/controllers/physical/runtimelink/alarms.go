@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // Alarms flow in both directions. The runtime reports the alarms of its tags. The server sends back the stored Alarms, so that a new
@@ -93,7 +93,7 @@ func (s *session) syncAlarms(ctx context.Context) {
 		case <-s.alarmWakeups:
 		}
 		// Wait for the rest of the pause since the last exchange. Usually it has passed, and no timer is needed.
-		if !wire.Sleep(ctx, s.clock, alarmPause-s.clock.Since(last)) {
+		if !wakeup.Wait(ctx, s.clock, alarmPause-s.clock.Since(last), nil) {
 			return
 		}
 		// An error needs no retry here, because a later reported state wakes this loop again.

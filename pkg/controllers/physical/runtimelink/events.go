@@ -15,8 +15,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // A runtime notes what happens at the equipment, such as a tripped interlock or an executed step, and keeps these events until the server
@@ -73,7 +73,7 @@ func (s *session) syncEvents(ctx context.Context) {
 			// Ask again after any events, because the next request confirms to the runtime that they are stored. After an error, wait for
 			// the next wakeup.
 			more = count > 0
-			if !wire.Sleep(ctx, s.clock, eventPause) {
+			if !wakeup.Wait(ctx, s.clock, eventPause, nil) {
 				return
 			}
 		}

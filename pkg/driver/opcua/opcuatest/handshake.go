@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/gopcua/opcua/ua"
+
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // Handshake has the times that a small PLC needs for RSA. By default, later requests of the same connection wait meanwhile.
@@ -45,14 +47,5 @@ func (s *Server) compute(ctx context.Context, request ua.Request) {
 		s.busyUntil = time.Now().Add(needed)
 		s.mu.Unlock()
 	}
-	sleep(ctx, needed)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	if d > 0 {
-		select {
-		case <-ctx.Done():
-		case <-time.After(d):
-		}
-	}
+	wakeup.Sleep(ctx, needed)
 }

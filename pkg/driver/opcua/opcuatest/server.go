@@ -26,6 +26,7 @@ import (
 	"github.com/gopcua/opcua/uasc"
 
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/devicetest"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // identity has the certificate and key of all servers, so that the thumbprint is constant. It is not secret.
@@ -233,7 +234,7 @@ func (s *Server) delayReply(ctx context.Context) bool {
 	blackhole := s.blackhole
 	delay := s.delay + max(0, time.Until(s.busyUntil))
 	s.mu.Unlock()
-	sleep(ctx, delay)
+	wakeup.Sleep(ctx, delay)
 	return !blackhole && ctx.Err() == nil
 }
 

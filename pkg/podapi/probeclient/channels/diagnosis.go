@@ -11,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
-	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -22,7 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // In a diagnosis, the probe tries different reads to find the quirks of a device, such as wrong values in large reads.
@@ -90,7 +89,7 @@ func (r *Reader) diagnose(ctx context.Context, module *physical.IOModule, addres
 
 // awaitStart returns the name of a Unit that has started or cannot be read, or "" when ctx ends.
 func (r *Reader) awaitStart(ctx context.Context, units sets.Set[types.NamespacedName]) string {
-	for wire.Sleep(ctx, clock.RealClock{}, startPollInterval) {
+	for wakeup.Sleep(ctx, startPollInterval) {
 		for key := range units {
 			unit, err := r.unitOf(ctx, key)
 			mayHaveStarted := err != nil || canBeHeld(unit)

@@ -173,7 +173,7 @@ func (w *watcher) takeUnsent() *physical.UnitTags {
 
 // limitRate counts values, and pauses while the user is above Limits.ValuesPerSecond.
 func (w *watcher) limitRate(ctx context.Context, values int) {
-	wire.Sleep(ctx, w.clock, w.reserved.countValues(values, w.clock.Now()))
+	wakeup.Wait(ctx, w.clock, w.reserved.countValues(values, w.clock.Now()), nil)
 }
 
 // typeOf returns the type of the event for tags, or "" if none is due. sentAt is the time of the last event, or zero.

@@ -44,14 +44,7 @@ func (b *Broadcaster) Notify() {
 
 // Wait waits for a duration or a change, and returns false if ctx has ended. changed may be nil.
 func Wait(ctx context.Context, c clock.Clock, d time.Duration, changed <-chan struct{}) bool {
-	timer := c.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-changed:
-	case <-timer.C():
-	}
-	return ctx.Err() == nil
+	return wakeup.Wait(ctx, c, d, changed)
 }
 
 // Tick is Wait for periodic work. See wakeup.UntilTick.

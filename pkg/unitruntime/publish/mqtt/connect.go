@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // This file opens a connection. The will is the message that the broker publishes when the connection ends. A retained message is one that
@@ -46,9 +47,7 @@ func Connect(ctx context.Context, o Options) (*Conn, error) {
 
 // connectWithoutRetain follows a CONNECT with a retained will that has failed with cause.
 func connectWithoutRetain(ctx context.Context, o Options, secrets credentials, cause error) (*Conn, error) {
-	select {
-	case <-time.After(connectPause):
-	case <-ctx.Done():
+	if !wakeup.Sleep(ctx, connectPause) {
 		return nil, cause
 	}
 	c, err := open(ctx, o, secrets)

@@ -10,6 +10,7 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -41,10 +42,7 @@ func read(ctx context.Context, r *bufio.Reader, c codec, incoming chan<- *packet
 		if budget > 0 {
 			continue
 		}
-		select {
-		case <-time.After(time.Until(refillAt)):
-		case <-ctx.Done():
-		}
+		wakeup.Sleep(ctx, time.Until(refillAt))
 		budget = messagesPerSecond
 		refillAt = time.Now().Add(time.Second)
 	}

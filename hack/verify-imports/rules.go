@@ -54,7 +54,7 @@ func rules() []rule {
 	}
 	return []rule{
 		{path: "pkg/backup", imports: []string{"pkg/util/atomicfile", "pkg/util/panics"}},
-		{path: "pkg/driver", imports: []string{"pkg/util/wakeup"}},
+		{path: "pkg/driver", imports: []string{"pkg/util/texts", "pkg/util/wakeup"}},
 		{path: "pkg/driver/internal/memorytest", imports: []string{"pkg/testkit"}},
 		{path: "pkg/isa88"},
 		{path: "pkg/stationname"},

@@ -5,6 +5,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/charmap"
+
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // Text decodes the text of a device. If it is not valid UTF-8, it is Windows-1252: ISO 8859-1 with more characters, such as €.
@@ -20,14 +22,5 @@ func Text(raw []byte) string {
 
 // Printable decodes a name like Text, and returns at most limit characters. It removes control characters, because terminals show the name.
 func Printable(raw []byte, limit int) string {
-	var kept []rune
-	for _, r := range Text(raw) {
-		if len(kept) == limit {
-			break
-		}
-		if unicode.IsGraphic(r) {
-			kept = append(kept, r)
-		}
-	}
-	return string(kept)
+	return texts.FilterRunes(Text(raw), limit, unicode.IsGraphic)
 }

@@ -3,7 +3,6 @@ package ioprobe
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"unicode"
 	"unicode/utf8"
 
@@ -11,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // This file prepares the channels and texts that a device reports for clients. A device can send any bytes, of any length.
@@ -71,18 +71,5 @@ func applyDeclaration(item *driver.ChannelInfo, d *v1alpha1.Channel) {
 
 // printable returns a text without control characters, with at most maxText bytes.
 func printable(text string) string {
-	unprintable := func(r rune) bool { return r == utf8.RuneError || !unicode.IsGraphic(r) }
-	if len(text) <= maxText && !strings.ContainsFunc(text, unprintable) {
-		return text
-	}
-	var b strings.Builder
-	for _, r := range text {
-		if b.Len()+utf8.RuneLen(r) > maxText {
-			break
-		}
-		if unicode.IsGraphic(r) {
-			b.WriteRune(r)
-		}
-	}
-	return b.String()
+	return texts.CutBytes(texts.FilterRunes(text, maxText, unicode.IsGraphic), maxText)
 }

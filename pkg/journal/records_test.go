@@ -40,7 +40,7 @@ func TestEveryTextOfRecordsIsCleanAndBounded(t *testing.T) {
 	clean := sanitize(&record, time.Now())
 	assert.Less(t, clean.Size(), 48<<10)
 	assert.True(t, utf8.ValidString(clean.Actor))
-	assert.True(t, strings.HasSuffix(clean.Reason, cutMark))
+	assert.True(t, strings.HasSuffix(clean.Reason, "…"))
 	assert.Contains(t, clean.Message, "of 100 changes are listed")
 	text, err := json.Marshal(clean)
 	require.NoError(t, err)

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // Limits of a record. With them, a record has less than 48 KiB.
@@ -18,9 +19,6 @@ const (
 	maxValueBytes   = 1 << 10
 	maxMessageBytes = 4 << 10
 	maxChangesBytes = 32 << 10
-
-	// cutMark ends a text that was cut.
-	cutMark = "…"
 )
 
 // sanitize returns a copy of a record that has a UID and a time, is bounded in size, and that every database and client accepts.
@@ -88,8 +86,5 @@ func cleanChanges(in []v1alpha1.RecordChange) []v1alpha1.RecordChange {
 func cleanText[T ~string](in T, limit int) T {
 	const replacement = string(utf8.RuneError)
 	text := strings.ReplaceAll(strings.ToValidUTF8(string(in), replacement), "\x00", replacement)
-	if len(text) <= limit {
-		return T(text)
-	}
-	return T(strings.ToValidUTF8(text[:limit-len(cutMark)], "") + cutMark)
+	return T(texts.ShortenBytes(text, limit))
 }

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // MaxIdentityField is the number of characters of an identity's field that are stored and compared.
@@ -68,10 +68,9 @@ func DescribeIdentity(identity v1alpha1.DeviceIdentity) string {
 // NormalIdentity returns the form in which identities are compared. It is the same for a driver's result and for its copy in a status.
 func NormalIdentity(identity v1alpha1.DeviceIdentity) v1alpha1.DeviceIdentity {
 	normal := func(text string) string {
-		kept := slices.DeleteFunc([]rune(text), unprintable)
-		return strings.TrimSpace(string(kept[:min(len(kept), MaxIdentityField)]))
+		return strings.TrimSpace(texts.FilterRunes(text, MaxIdentityField, texts.IsValidPrint))
 	}
 	return v1alpha1.DeviceIdentity{Vendor: normal(identity.Vendor), Product: normal(identity.Product), Serial: normal(identity.Serial)}
 }
 
-func unprintable(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }
+func unprintable(r rune) bool { return !texts.IsValidPrint(r) }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // noVariable marks the visit of an object.
@@ -31,11 +33,7 @@ func (p *position) path() string {
 		names = append(names, p.name)
 	}
 	slices.Reverse(names)
-	path := strings.Join(names, "/")
-	if len(path) > maxPath {
-		path = strings.ToValidUTF8(path[:maxPath], "")
-	}
-	return path
+	return texts.CutBytes(strings.Join(names, "/"), maxPath)
 }
 
 // search searches the server's tree of nodes breadth-first, from the folder Objects, for at most limit variables. truncated is true if a

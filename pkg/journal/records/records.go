@@ -17,6 +17,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // Outcomes of requests.
@@ -232,15 +233,7 @@ func bound(r *record) {
 
 // cut returns valid UTF-8 of at most limit characters and an ellipsis.
 func cut(text string, limit int) string {
-	count := 0
-	for i := range text {
-		count++
-		if count > limit {
-			text = text[:i] + "…"
-			break
-		}
-	}
-	return strings.ToValidUTF8(text, "?")
+	return strings.ToValidUTF8(texts.FirstRunes(text, limit), "?")
 }
 
 // Actor returns the name of a user for a record or a status. It replaces the end of a very long name by a hash.
@@ -252,7 +245,7 @@ func Actor(name string) string {
 	if len(name) <= maxLength {
 		return strings.ToValidUTF8(name, "?")
 	}
-	return fmt.Sprintf("%s… (SHA-256 %x)", strings.ToValidUTF8(name[:keptLength], ""), sha256.Sum256([]byte(name)))
+	return fmt.Sprintf("%s… (SHA-256 %x)", texts.CutBytes(name, keptLength), sha256.Sum256([]byte(name)))
 }
 
 // predatesChange reports whether a time in an object is clearly before the change, by more than 2 s. The margin is needed because objects

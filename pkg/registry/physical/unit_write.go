@@ -16,6 +16,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 const (
@@ -194,7 +195,7 @@ func messageOf(result runtimeapi.WriteResult) string {
 	case result.Reason != "":
 		text = result.Reason + ": " + text
 	}
-	return strings.ToValidUTF8(text[:min(len(text), maxLength)], "")
+	return texts.CutBytes(text, maxLength)
 }
 
 // failureOf returns an error that lists the values that were not written, or nil.

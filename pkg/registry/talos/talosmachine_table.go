@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 type column = object.Column[*talos.TalosMachine]
@@ -122,17 +123,9 @@ func newMachineTable(clock clock.PassiveClock) object.Table[*talos.TalosMachine]
 func machineReason(m *talos.TalosMachine) string {
 	state := machinestate.Of(m)
 	if state.Phase == talos.MachineRejected && m.Spec.Rejected != nil {
-		return shortened(m.Spec.Rejected.Reason)
+		return texts.ShortenRunes(strings.Join(strings.Fields(m.Spec.Rejected.Reason), " "), maxReason)
 	}
 	return state.Reason
-}
-
-func shortened(text string) string {
-	text = strings.Join(strings.Fields(text), " ")
-	if runes := []rune(text); len(runes) > maxReason {
-		return string(runes[:maxReason-1]) + "…"
-	}
-	return text
 }
 
 func product(m *talos.TalosMachine) string {

@@ -5,12 +5,12 @@ import (
 	"cmp"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/diskplan"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // The limits of the stored identity. Without them a machine could make its object invalid.
@@ -41,7 +41,7 @@ func Stored(id identity.Identity) v1alpha1.MachineIdentity {
 // copy the result into a TalosMachine.
 func AsRead(read maintenance.Hardware) v1alpha1.MachineIdentity {
 	return v1alpha1.MachineIdentity{
-		UUID:         cmp.Or(identity.UUID(read.UUID), strings.ToValidUTF8(read.UUID[:min(len(read.UUID), maxUUID)], "")),
+		UUID:         cmp.Or(identity.UUID(read.UUID), texts.CutBytes(read.UUID, maxUUID)),
 		Serial:       read.Serial,
 		MACAddresses: Identity(read).MACs,
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/queue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
@@ -164,7 +165,7 @@ func (r *recorder) record(changes []values.Change) {
 			s.Text = strings.ToValidUTF8(s.Text, "\uFFFD")
 		}
 		if c.Unit != s.Unit {
-			s.Unit = strings.ToValidUTF8(c.Unit[:min(len(c.Unit), maxEngineeringUnit)], "")
+			s.Unit = texts.CutBytes(c.Unit, maxEngineeringUnit)
 		}
 		if r.sourceTimes != nil {
 			r.sourceTimes[index] = sourceTimeOf(c)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // The limits of a declaration. Together they limit a sweep to MaxCandidates connections.
@@ -205,7 +207,7 @@ func shorten(text string) string {
 	if len(text) <= longest {
 		return strings.ToValidUTF8(text, "�")
 	}
-	return strings.ToValidUTF8(text[:longest], "") + "…"
+	return texts.CutBytes(text, longest) + "…"
 }
 
 // Empty reports whether the declaration is empty.

@@ -2,12 +2,12 @@ package physicalrules
 
 import (
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // maxIdentityField is the number of characters in a field of status.identity.
@@ -35,7 +35,7 @@ func validateIdentityField(path *field.Path, text string) field.ErrorList {
 	switch {
 	case utf8.RuneCountInString(text) > maxIdentityField:
 		return field.ErrorList{field.TooLong(path, "", maxIdentityField)}
-	case strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }):
+	case strings.ContainsFunc(text, func(r rune) bool { return !texts.IsValidPrint(r) }):
 		return field.ErrorList{field.Invalid(path, text, "must have only printable characters: copy it from status.identity")}
 	}
 	return nil

@@ -3,7 +3,6 @@ package physicalrules
 import (
 	"slices"
 	"strings"
-	"unicode"
 
 	kubevalidation "k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -11,6 +10,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 func validatePublish(publish *physical.UnitPublish, path *field.Path) field.ErrorList {
@@ -74,5 +74,5 @@ func validateBrokerNames(publish *physical.UnitPublish, path *field.Path) field.
 
 // isPrintable reports whether a string is valid UTF-8 without control characters.
 func isPrintable(text string) bool {
-	return !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar })
+	return !strings.ContainsFunc(text, func(r rune) bool { return !texts.IsValidPrint(r) })
 }

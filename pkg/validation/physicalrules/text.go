@@ -7,6 +7,8 @@ import (
 	"unicode/utf8"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // ValidateText checks a string that is compared or parsed, and shown on terminals. Its only space is U+0020, because others look the same.
@@ -54,14 +56,7 @@ func ValidateEncoding(path *field.Path, text string) field.ErrorList {
 // Cut truncates a string for an error message.
 func Cut(text string) string {
 	const maximum = 64
-	count := 0
-	for i := range text {
-		count++
-		if count > maximum {
-			return text[:i] + "…"
-		}
-	}
-	return text
+	return texts.FirstRunes(text, maximum)
 }
 
 // validatePrintable checks a help text or a caption, which may have all kinds of spaces. The generated validation checks its length.

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
@@ -153,5 +154,5 @@ func (e *entry) askField(field, detail string) {
 		}
 	}
 	const maxQuotedLength = 30
-	e.askLine(e.variant(m), fmt.Sprintf("%s %q: %s", field, shorten(e.cell(m), maxQuotedLength), detail))
+	e.askLine(e.variant(m), fmt.Sprintf("%s %q: %s", field, texts.ShortenRunes(e.cell(m), maxQuotedLength), detail))
 }

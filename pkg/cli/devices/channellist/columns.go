@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // maxHeader is the number of characters to which a header is shortened, because each question about a cell quotes the header.
@@ -57,7 +59,7 @@ func (c *column) summary() Column {
 		text = "?"
 	}
 	examples := printable(strings.Join(c.values[:min(len(c.values), 5)], " | "))
-	return Column{c.position(), shorten(c.header, 40), text, shorten(examples, 60)}
+	return Column{c.position(), texts.ShortenRunes(c.header, 40), text, texts.ShortenRunes(examples, 60)}
 }
 
 // column returns the first column that has the meaning m or states the same thing in another form, or nil. For example, columnFactor also
@@ -76,7 +78,7 @@ func (p *parser) column(m meaning) *column {
 func (p *parser) findColumns() error {
 	width := max(len(p.header.cells), maxWidth(p.rows))
 	for i := range width {
-		c := &column{index: i, header: shorten(printable(p.header.at(i)), maxHeader), replacements: map[string]string{}}
+		c := &column{index: i, header: texts.ShortenRunes(printable(p.header.at(i)), maxHeader), replacements: map[string]string{}}
 		c.isComment = comments.MatchString(normalize(c.header))
 		c.hasTypes = sync.OnceValue(func() bool { return slices.ContainsFunc(c.values, columnType.fits) })
 		p.columns = append(p.columns, c)

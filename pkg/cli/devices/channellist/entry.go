@@ -7,6 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // entry is a line of the list while it is converted to a channel. Methods such as readType fill the channel from the cells.
@@ -93,7 +94,7 @@ func (e *entry) askCell(m meaning, problem string) {
 		key = c.position()
 	}
 	e.awaitsAnswer = true
-	e.ask(fmt.Sprintf("%q in column %q %s", shorten(text, 40), c.key, problem),
+	e.ask(fmt.Sprintf("%q in column %q %s", texts.ShortenRunes(text, 40), c.key, problem),
 		"cell", key+":"+printable(e.row.at(c.index))+"=<"+strings.ToUpper(string(actual))+">", e.row.line)
 }
 

@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // readLimits sets the range of the channel. Without limits in the list, that is the span to which its raw span is scaled.
@@ -69,11 +70,11 @@ func (p *parser) noteMissingRange() {
 	}
 	if len(unchecked) > 0 {
 		p.note("Without its range, a failed sensor can go unnoticed. Add --set LINES:range=LOW..HIGH for line " +
-			shorten(FormatLines(unchecked), 30))
+			texts.ShortenRunes(FormatLines(unchecked), 30))
 	}
 	if len(withOffset) > 0 {
 		p.note("A condition or alarm on a value with an offset needs its range. Add --set LINES:range=LOW..HIGH for line " +
-			shorten(FormatLines(withOffset), 30))
+			texts.ShortenRunes(FormatLines(withOffset), 30))
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // List is the content of a file.
@@ -47,14 +48,7 @@ func (q Question) String() string {
 	if len(q.Lines) == 0 {
 		return q.Text
 	}
-	return "line " + shorten(FormatLines(q.Lines), 30) + ": " + q.Text
-}
-
-func shorten(text string, length int) string {
-	if runes := []rune(text); len(runes) > length {
-		return string(runes[:length-1]) + "…"
-	}
-	return text
+	return "line " + texts.ShortenRunes(FormatLines(q.Lines), 30) + ": " + q.Text
 }
 
 // parser reads one list. It does not stop at an ambiguity: it records a Question and continues, so that the user gets all questions at

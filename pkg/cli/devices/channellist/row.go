@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // This file turns the lines of a list into channels.
@@ -113,11 +114,11 @@ func (e *entry) readName() {
 		}
 	}
 	if !e.exported {
-		name = shorten(printable(cmp.Or(name, description)), maxNameInList)
+		name = texts.ShortenRunes(printable(cmp.Or(name, description)), maxNameInList)
 		if printable(description) == name {
 			description = ""
 		}
-		description = shorten(printable(cmp.Or(description, comment)), maxDescription)
+		description = texts.ShortenRunes(printable(cmp.Or(description, comment)), maxDescription)
 	}
 	e.channel.Name = name
 	e.channel.Description = description

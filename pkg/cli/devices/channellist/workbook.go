@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"github.com/xuri/excelize/v2"
+
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // maxUnpacked is the maximum size in bytes of all files in a workbook, which is a zip archive. It does not bound the memory of excelize
@@ -24,7 +26,7 @@ var errUnreadable = errors.New("open it in a spreadsheet program, and save only 
 
 // unreadable adds advice to a problem that excelize has found. It shortens the problem, which may quote the file.
 func unreadable(problem any) error {
-	return fmt.Errorf("%s: %w", shorten(fmt.Sprint(problem), 100), errUnreadable)
+	return fmt.Errorf("%s: %w", texts.ShortenRunes(fmt.Sprint(problem), 100), errUnreadable)
 }
 
 // readWorkbook returns the records of one sheet of an xlsx file.

@@ -4,7 +4,6 @@ package notice
 import (
 	"regexp"
 	"strings"
-	"unicode"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 
@@ -12,12 +11,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // Max is the maximum length of a text in bytes. The API refuses longer Events.
 const Max = 1000
-
-const ellipsis = "…"
 
 // volatileParts are the parts of errors that differ at each try. The slow pattern is applied only to a text that contains the mark.
 var volatileParts = []struct {
@@ -47,16 +45,7 @@ func Stable(text string) string {
 
 // Bounded returns a stable text of at most Max bytes.
 func Bounded(text string) string {
-	return Cut(Stable(text), Max)
-}
-
-// Cut returns a text of at most limit bytes.
-func Cut(text string, limit int) string {
-	if len(text) <= limit {
-		return text
-	}
-
-	return strings.ToValidUTF8(text[:limit-len(ellipsis)], "") + ellipsis
+	return texts.ShortenBytes(Stable(text), Max)
 }
 
 // Redacted returns a bounded text without the secrets of a bundle. Errors should not contain secrets. This is the last check.
@@ -72,22 +61,12 @@ func Sentence(text string) string { return prose.Capitalize(text) }
 func Nameplate(identity v1alpha1.DeviceIdentity) *v1alpha1.DeviceIdentity {
 	for _, text := range []*string{&identity.Vendor, &identity.Product, &identity.Serial, &identity.Revision} {
 		// Stored baselines have no other space than U+0020.
-		*text = filter(*text, plantconfig.MaxIdentityField, unicode.IsPrint)
+		*text = texts.FilterRunes(*text, plantconfig.MaxIdentityField, texts.IsValidPrint)
 	}
 	return &identity
 }
 
 // Printable returns at most limit characters of a text, without control characters.
-func Printable(text string, limit int) string { return filter(text, limit, unicode.IsGraphic) }
-
-func filter(text string, limit int, allowed func(rune) bool) string {
-	kept := 0
-	return strings.Map(func(r rune) rune {
-		printable := allowed(r) && r != unicode.ReplacementChar
-		if !printable || kept == limit {
-			return -1
-		}
-		kept++
-		return r
-	}, text)
+func Printable(text string, limit int) string {
+	return texts.FilterRunes(text, limit, texts.IsValidGraphic)
 }

@@ -2,8 +2,6 @@ package iomodule
 
 import (
 	"regexp"
-	"strings"
-	"unicode"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -34,12 +32,7 @@ func probeMessage(entry *probeapi.ModuleState) string {
 	if len(message) > limit {
 		message = message[:limit] + "…"
 	}
-	return strings.Map(func(r rune) rune {
-		if !unicode.IsGraphic(r) || r == unicode.ReplacementChar {
-			return -1
-		}
-		return r
-	}, message)
+	return notice.Printable(message, len(message))
 }
 
 // thumbprintPattern matches a SHA-256. An invalid thumbprint would prevent every write of the status.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // Outcome is the result of a step, or of one check within a step. The empty Outcome means "go on": the step is done, or the check has
@@ -34,7 +35,7 @@ func retrying(machine string, err error) Outcome {
 func failed(machine, problem, advice string) Outcome {
 	// Shorten the problem, so that the limit for messages leaves room for the advice.
 	const maxProblem = notice.Max - 300
-	message := fmt.Sprintf("%s. %s. Then resume the upgrade", notice.Cut(problem, maxProblem), advice)
+	message := fmt.Sprintf("%s. %s. Then resume the upgrade", texts.ShortenBytes(problem, maxProblem), advice)
 	return Outcome{phase: v1alpha1.UpgradeFailed, machine: machine, message: message}
 }
 

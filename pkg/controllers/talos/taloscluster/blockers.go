@@ -9,6 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // A blocker is a reason why an operation on a machine, such as a reboot, must wait. Users see blockers in status.operation. They can
@@ -144,7 +145,7 @@ func (s *observedState) summarize(m *member) string {
 		advice = "To accept that: "
 	}
 	effects := shortlist.JoinWith(v1alpha1.Messages(op.Blockers), maxInMessage, "; ")
-	return "waits for consent: " + notice.Cut(effects, maxCause) + ". " + advice + s.command(command)
+	return "waits for consent: " + texts.ShortenBytes(effects, maxCause) + ". " + advice + s.command(command)
 }
 
 // needsUser reports whether the first blocker of an operation may need a user's attention. The reasons listed here do not: they end by

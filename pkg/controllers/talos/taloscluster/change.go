@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/effect"
 	"github.com/fieldplane/fieldplane/pkg/talos/kinds"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // When a user edits a spec or a patch, machines need a new configuration. This file decides whether a machine needs such a change, checks
@@ -144,7 +145,7 @@ func (d *decision) explainReboot(m *member) string {
 	if m.change.effect.Class == kinds.NeedsReboot {
 		cause += ". " + d.describe(m.change.effect)
 	}
-	return notice.Cut(cause, maxCause) + ". To reboot: " + d.command("machine reboot "+m.title())
+	return texts.ShortenBytes(cause, maxCause) + ". To reboot: " + d.command("machine reboot "+m.title())
 }
 
 // describe names the fields of a change that have its strongest effect, such as a reboot. It shows no values.

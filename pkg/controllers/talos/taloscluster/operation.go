@@ -12,6 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 const (
@@ -170,7 +171,7 @@ func (d *decision) fail(m *member, cause string) {
 	if m.Status.Rollback != nil {
 		advice[v1alpha1.OperationConfigure] = d.adviceAfterRollback()
 	}
-	d.step(m, v1alpha1.StepFailed, notice.Cut(cause, maxCause)+advice[m.operation().Type])
+	d.step(m, v1alpha1.StepFailed, texts.ShortenBytes(cause, maxCause)+advice[m.operation().Type])
 }
 
 // show sets the message of an operation that nothing blocks.

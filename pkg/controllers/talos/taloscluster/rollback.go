@@ -2,7 +2,7 @@ package taloscluster
 
 import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // A rollback after a trial (see trial.go) suggests that the change is harmful. So the server records it in status.rollback of the machine,
@@ -27,7 +27,7 @@ func (d *decision) recordRollback(m *member) {
 	}
 	m.Status.Rollback = &v1alpha1.ConfigRollback{
 		ConfigHash: trial.ConfigHash, SourceHash: trial.SourceHash, ResumeCount: d.cluster.Status.ResumeCount,
-		Message: notice.Cut(message, maxCause),
+		Message: texts.ShortenBytes(message, maxCause),
 	}
 	if m.operation().Is(v1alpha1.OperationConfigure) {
 		d.fail(m, m.Status.Rollback.Message)

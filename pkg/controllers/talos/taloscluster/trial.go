@@ -8,8 +8,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // A bad configuration can disconnect a machine from fieldplane's server, which then cannot undo the mistake. So a healthy machine gets a
@@ -210,7 +210,7 @@ func (d *decision) advanceTrial(m *member) {
 			cause = "the confirmation has failed: " + last.failure
 		}
 	}
-	trial.Message = notice.Cut(cause, maxCause)
+	trial.Message = texts.ShortenBytes(cause, maxCause)
 }
 
 // awaitRecovery removes a trial that was rolled back, as soon as the machine stays healthy or the time for its recovery is over.

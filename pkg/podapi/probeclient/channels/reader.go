@@ -28,6 +28,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // retryAfter is the Retry-After of errors in seconds.
@@ -256,15 +257,11 @@ func channel(module *physical.IOModule, info driver.ChannelInfo) physical.Module
 // sanitize limits a probe's text to 1024 bytes, and replaces its control characters. A shortened text ends with "…".
 func sanitize(raw string) string {
 	const limit = 1024
-	const more = "…"
 	printable := strings.Map(func(r rune) rune {
 		if !unicode.IsGraphic(r) {
 			return unicode.ReplacementChar
 		}
 		return r
 	}, raw[:min(len(raw), limit+1)])
-	if len(printable) > limit {
-		return strings.ToValidUTF8(printable[:limit-len(more)], "") + more
-	}
-	return printable
+	return texts.ShortenBytes(printable, limit)
 }

@@ -1,12 +1,11 @@
 package tagwatch
 
 import (
-	"strings"
-
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // The maximum lengths of a tag's strings, in bytes. They come from devices and pods, which the server does not trust.
@@ -18,7 +17,7 @@ const (
 
 // limitedKey returns the key of a tag, with names of at most maxText bytes.
 func limitedKey(value *runtimeapi.TagValue) runtimeapi.TagKey {
-	return runtimeapi.TagKey{ControlModule: cut(value.ControlModule, maxText), Name: cut(value.Name, maxText)}
+	return runtimeapi.TagKey{ControlModule: texts.CutBytes(value.ControlModule, maxText), Name: texts.CutBytes(value.Name, maxText)}
 }
 
 // TagOf converts a tag of a runtime, and limits its strings.
@@ -33,17 +32,17 @@ func namedTag(name string, value *runtimeapi.TagValue) physical.TagValue {
 		Quality:         qualityOf(value),
 		Status:          value.Status.String(),
 		StatusCode:      int64(value.Status),
-		EngineeringUnit: cut(value.Unit, maxText),
-		IOModule:        cut(value.IOModule, maxText),
-		Address:         cut(value.Address, maxValue),
-		Access:          physical.Access(cut(value.Access, maxText)),
-		Reason:          cut(value.Reason, maxText),
-		Message:         cut(value.Message, maxText),
-		Text:            cut(value.Text, maxText),
+		EngineeringUnit: texts.CutBytes(value.Unit, maxText),
+		IOModule:        texts.CutBytes(value.IOModule, maxText),
+		Address:         texts.CutBytes(value.Address, maxValue),
+		Access:          physical.Access(texts.CutBytes(value.Access, maxText)),
+		Reason:          texts.CutBytes(value.Reason, maxText),
+		Message:         texts.CutBytes(value.Message, maxText),
+		Text:            texts.CutBytes(value.Text, maxText),
 		Implausible:     value.Implausible,
 	}
 	if value.Value != nil {
-		tag.Value = new(cut(*value.Value, maxValue))
+		tag.Value = new(texts.CutBytes(*value.Value, maxValue))
 	}
 	if !value.SourceTime.IsZero() {
 		tag.SourceTimestamp = &metav1.MicroTime{Time: value.SourceTime}
@@ -54,14 +53,6 @@ func namedTag(name string, value *runtimeapi.TagValue) physical.TagValue {
 		})
 	}
 	return tag
-}
-
-// cut returns at most limit bytes of a string. The result does not keep the rest in memory.
-func cut(text string, limit int) string {
-	if len(text) <= limit {
-		return text
-	}
-	return strings.Clone(strings.ToValidUTF8(text[:limit], ""))
 }
 
 func qualityOf(value *runtimeapi.TagValue) physical.TagQuality {

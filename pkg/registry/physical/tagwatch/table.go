@@ -11,6 +11,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 const (
@@ -134,7 +135,7 @@ func (t *table) update(event *runtimeapi.TagEvent) error {
 			}
 			tag := &t.tags[index]
 			// Clone the value, because it is a substring of the event's text and would keep all of that in memory.
-			value := strings.Clone(cut(text, maxText))
+			value := strings.Clone(texts.CutBytes(text, maxText))
 			t.size += len(value) - len(ptr.Deref(tag.Value, ""))
 			tag.Value = &value
 			tag.SourceTimestamp = sourceTime

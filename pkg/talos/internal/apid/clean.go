@@ -2,7 +2,8 @@ package apid
 
 import (
 	"strings"
-	"unicode"
+
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // MaxText is the maximum length of a cleaned text in bytes.
@@ -11,14 +12,6 @@ const MaxText = 256
 // Clean makes a text from the network safe for objects, events and terminals. It removes all invisible characters, not only
 // control characters, because those that change the direction of text could rearrange a terminal.
 func Clean(text string) string {
-	text = strings.Map(func(r rune) rune {
-		if !unicode.IsGraphic(r) || r == unicode.ReplacementChar {
-			return -1
-		}
-		return r
-	}, strings.ToValidUTF8(text, ""))
-	if len(text) > MaxText {
-		text = strings.ToValidUTF8(text[:MaxText], "")
-	}
-	return strings.TrimSpace(text)
+	visible := texts.FilterRunes(text, MaxText, texts.IsValidGraphic)
+	return strings.TrimSpace(texts.CutBytes(visible, MaxText))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 // This file finds the blockers of START, RESTART and RESET. A command with override ignores those that are overridable.
@@ -191,7 +192,9 @@ func (b *statusBuilder) safeStateBlockers() []v1alpha1.UnitBlocker {
 		return nil
 	}
 	status, _, message := b.safeState()
-	blocker := v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonSafeStateUnknown, Overridable: true, Message: notice.Cut(message, notice.Max/2)}
+	blocker := v1alpha1.UnitBlocker{
+		Reason: v1alpha1.ReasonSafeStateUnknown, Overridable: true, Message: texts.ShortenBytes(message, notice.Max/2),
+	}
 	if status == metav1.ConditionFalse {
 		blocker.Reason = v1alpha1.ReasonNotSafe
 	}

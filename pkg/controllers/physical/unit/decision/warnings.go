@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
 const (
@@ -83,7 +84,7 @@ func listNames(names []string, unlisted int) string {
 	for shown < len(names) && len(strings.Join(names[:shown+1], ", ")) <= maxWarningList {
 		shown++
 	}
-	list := notice.Cut(strings.Join(names[:shown], ", "), maxWarningList)
+	list := texts.ShortenBytes(strings.Join(names[:shown], ", "), maxWarningList)
 	omitted := len(names) - shown + max(unlisted, 0)
 	return shortlist.AndMore(list, omitted)
 }

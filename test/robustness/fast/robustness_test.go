@@ -53,6 +53,9 @@ func TestMain(m *testing.M) {
 	// One default handler limits its rate, and would compare virtual time with real time.
 	utilruntime.ErrorHandlers = nil
 	debug.SetGCPercent(400)
+	if *records != "" {
+		debug.SetGCPercent(-1)
+	}
 	os.Exit(m.Run())
 }
 
@@ -193,6 +196,7 @@ func run(t *testing.T, s scenario.Scenario) (h *history.History, failures []robu
 			return
 		}
 		require.NoError(t, err, s.Plant)
+		saveRecord(t, h)
 		if *verbose {
 			t.Logf("\n%s%s", s.Plant, h.Timeline(h.To))
 		}

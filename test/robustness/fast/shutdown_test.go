@@ -79,6 +79,7 @@ func TestHoldSequenceSucceedsAfterSIGTERM(t *testing.T) {
 				}
 				h, err := robustness.Run(t.Context(), form, story)
 				require.NoError(t, err)
+				saveRecord(t, h)
 				signalAt := h.From.Add(scenario.ShutdownAt)
 				assert.WithinDuration(t, signalAt.Add(c.pumpOff), switchedOff(h.Devices[0], equipment.Pump), s/2, "the pump")
 				assert.WithinDuration(t, signalAt.Add(c.mixerOff), switchedOff(h.Devices[1], equipment.Mixer), s/2, "the mixer")

@@ -2,7 +2,6 @@ package fast
 
 import (
 	"flag"
-	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -15,9 +14,8 @@ import (
 )
 
 var (
-	allStories   = flag.Bool("all-stories", false, "run the whole table of stories, instead of its samples")
-	takeovers    = flag.String("takeovers", "move,crash,node", "the takeovers in each gap of a story")
-	showOutcomes = flag.Bool("outcomes", false, "print the outcome of each gap of a story, to compare two commits")
+	allStories = flag.Bool("all-stories", false, "run the whole table of stories, instead of its samples")
+	takeovers  = flag.String("takeovers", "move,crash,node", "the takeovers in each gap of a story")
 )
 
 // Req: E-08, E-13, S-17
@@ -50,6 +48,7 @@ func tellStory(t *testing.T, story scenario.Story, takeover scenario.Takeover, a
 	synctest.Test(t, func(t *testing.T) {
 		h, err := robustness.Run(t.Context(), Start(t), story.Scenario(takeover))
 		require.NoError(t, err)
+		saveRecord(t, h)
 		if *verbose {
 			t.Logf("%s\n%s", story.Tell(takeover, len(story.Acts)), h.Timeline(h.To))
 		}
@@ -60,9 +59,6 @@ func tellStory(t *testing.T, story scenario.Story, takeover scenario.Takeover, a
 	}
 	for _, failure := range robustness.CheckStory(story, takeover, got, alone) {
 		t.Error(failure)
-	}
-	for acts := takeover.After; *showOutcomes && acts < len(got); acts++ {
-		fmt.Printf("outcome of %s/%s: %+v\n", story.Plant.Name, story.Tell(takeover, acts), got[acts])
 	}
 	return got
 }

@@ -52,6 +52,22 @@ func (h *History) Timeline(until time.Time) string {
 	return text.String()
 }
 
+// Record returns all that the devices, the API and the journal have shown, without the omissions of Timeline.
+func (h *History) Record() string {
+	lines := slices.Concat(h.statusLines(), h.journalLines())
+	for i, device := range h.Devices {
+		for _, entry := range device.Record {
+			lines = append(lines, line{entry.At, fmt.Sprint("device", i), entry.String()})
+		}
+	}
+	slices.SortStableFunc(lines, func(a, b line) int { return a.at.Compare(b.at) })
+	var text strings.Builder
+	for _, l := range lines {
+		fmt.Fprintf(&text, "%v %s %s\n", l.at.Sub(h.From), l.source, l.text)
+	}
+	return text.String()
+}
+
 func requestLines[E any](requests []Request[E]) (lines []line) {
 	for _, request := range requests {
 		text := fmt.Sprint(request.Event)

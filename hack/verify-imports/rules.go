@@ -112,7 +112,7 @@ func rules() []rule {
 		pure("stopstate", "safevalue"),
 		pure("permit"),
 		pure("schedule", "delivery", "permit", "safevalue", "stopstate"),
-		pure("debt", "delivery", "schedule"),
+		pure("stop", "delivery", "permit", "schedule"),
 		{path: "pkg/talos", imports: except(field, physical...), kubernetes: true},
 		// The Talos node clients do not depend on Kubernetes.
 		{

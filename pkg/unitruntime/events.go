@@ -7,7 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // handoverTime is how long a terminating process waits until the journal has its events.
@@ -22,7 +22,7 @@ func (r *Runtime) Events(cursor runtimeapi.EventCursor) runtimeapi.EventList {
 func (r *Runtime) awaitHandover(ctx context.Context) {
 	deadline := r.options.Clock.Now().Add(handoverTime)
 	for r.events.State() == runtimeapi.EventsWaiting && r.options.Clock.Now().Before(deadline) {
-		if r.outputs.SinceDesiredState() > runtimeapi.ContactTimeout || !notify.Wait(ctx, r.options.Clock, WatchPeriod, nil) {
+		if r.outputs.SinceDesiredState() > runtimeapi.ContactTimeout || !wakeup.Wait(ctx, r.options.Clock, WatchPeriod, nil) {
 			return
 		}
 	}

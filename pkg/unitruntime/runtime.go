@@ -37,6 +37,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/server"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/trends"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -197,11 +198,11 @@ func (r *Runtime) AwaitEnd(ctx context.Context) {
 func (r *Runtime) awaitLastReport(ctx context.Context) {
 	deadline := r.options.Clock.Now().Add(runtimeapi.Lease)
 	for !r.ReportedState().SteppedDown && r.options.Clock.Now().Before(deadline) {
-		if !notify.Wait(ctx, r.options.Clock, WatchPeriod/5, nil) {
+		if !wakeup.Wait(ctx, r.options.Clock, WatchPeriod/5, nil) {
 			return
 		}
 	}
-	notify.Wait(ctx, r.options.Clock, ReportDelay, nil)
+	wakeup.Wait(ctx, r.options.Clock, ReportDelay, nil)
 }
 
 // PutDesiredState applies a desired state from the controllers, and returns the reported state after it.

@@ -8,8 +8,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // This file makes extra readings, outside the periods of the tags. Only a reading can meet a condition, so a condition needs one at once
@@ -21,7 +21,7 @@ func (m *Monitor) Wait(ctx context.Context, limit time.Duration, changed <-chan 
 	if next := m.requestReadings(ctx); !next.IsZero() {
 		limit = min(limit, next.Sub(m.clock.Now()))
 	}
-	if notify.Wait(ctx, m.clock, limit, changed) {
+	if wakeup.Wait(ctx, m.clock, limit, changed) {
 		return true
 	}
 	m.reads.Wait()

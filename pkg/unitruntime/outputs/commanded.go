@@ -3,7 +3,6 @@ package outputs
 import (
 	"fmt"
 	"hash/crc32"
-	"iter"
 	"slices"
 	"time"
 
@@ -57,19 +56,6 @@ func (t transition) followCommandedValues() {
 
 func (w *writer) simulates() bool {
 	return w.device != nil && w.device.Module().Spec.Protocol == v1alpha1.ProtocolSimulation
-}
-
-// points yields each written tag with its writer.
-func (p *plan) points() iter.Seq2[*writer, *schedule.Point] {
-	return func(yield func(*writer, *schedule.Point) bool) {
-		for _, w := range p.sortedWriters {
-			for _, point := range w.points {
-				if !yield(w, point) {
-					return
-				}
-			}
-		}
-	}
 }
 
 // forgetOwnWrites drops the commanded values from this process's time as a standby runtime, in which it may have written safe values. The

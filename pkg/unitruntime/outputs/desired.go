@@ -12,7 +12,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/statefile"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
@@ -108,23 +107,6 @@ func (o *Outputs) renewLease(end time.Time) {
 	o.current.LeaseEnd = times.Later(o.current.LeaseEnd, end)
 }
 
-// takeOver continues the work of the previous runtime, with the first desired state that names this pod.
-func (o *Outputs) takeOver(desired runtimeapi.DesiredState, previous *mode) {
-	if desired.Previous != nil {
-		o.options.Conditions.Continue(*desired.Previous)
-		// Continue the previous runtime's time to stop: 8 s left in a report that is 3 s old leave 5 s.
-		left := min(desired.Previous.StopTimeLeft-desired.Previous.Age, previous.config.Logic.TimeToStop())
-		o.locked(func() {
-			o.stop.previousDeadline = o.now().Add(left)
-			// Also take over the previous runtime's record of the values that it has been writing periodically.
-			o.current.refreshed = desired.Previous.Refreshed
-		})
-	}
-	// In a planned move (switchover), no sequence was running, so this runtime may execute the next one. Trust that only if this process
-	// has already had a desired state as the standby. Otherwise it may have restarted in the middle of a sequence after the move.
-	o.locked(func() { o.current.switchedOver = desired.Phase == runtimeapi.PhaseSwitchover && previous.FromServer })
-}
-
 // checkUnit refuses a request for another Unit.
 func (o *Outputs) checkUnit(uid string) *wire.Error {
 	o.mu.Lock()
@@ -134,53 +116,6 @@ func (o *Outputs) checkUnit(uid string) *wire.Error {
 			uid, o.unit.Name, o.unit.UID)
 	}
 	return nil
-}
-
-// commit saves a desired state, a local decision and the record of a failed stop, and puts them in effect. The order depends on the change:
-//
-//	a change that forbids users' writes:  activate, save, activate again as stored
-//	any other change:                     save, activate as stored
-//
-// So a slow disk never prolongs a run, and a run does not begin before the save. If the disk fails, the runtime continues, because applying
-// a desired state is more important than remembering it. The caller holds commitMu.
-func (o *Outputs) commit(desired *runtimeapi.DesiredState, decision *runtimeapi.LocalDecision, fromServer bool) {
-	activate := func(stored bool) {
-		o.update(func(m *mode) {
-			m.Desired = desired
-			m.Decision = decision
-			m.FromServer = fromServer
-			m.stored = stored
-		})
-	}
-	// Every path ends with this activation, also if the save is skipped or fails.
-	defer activate(true /* stored */)
-	s := statefile.State{Desired: desired, LocalDecision: decision, FailedStop: o.failedStop()}
-	sameTask := s.SameTask(o.saved)
-	// sameTask implies that both desired states exist. It ignores Stop, the progress of a stop, which must be saved too because the runtime
-	// continues from it.
-	if sameTask && desired.Stop == o.saved.Desired.Stop {
-		// The file already asks for the same writes, so skip the save. The revision changes with every update of the Unit's status, and a
-		// hold must not wait for a slow disk because of such a change.
-		return
-	}
-	running := desired != nil && desired.State == isa88.Running
-	forbidsWrites := !running || decision != nil
-	if forbidsWrites && !sameTask {
-		activate(false /* stored */)
-	}
-	o.saveState(s)
-}
-
-// saveState writes the state file, and only logs a failure. The caller holds commitMu.
-func (o *Outputs) saveState(s statefile.State) {
-	o.saved = s
-	if err := o.options.State.Save(s); err != nil {
-		// Forget the desired state, so that the next commit saves again. Keep the failed stop, because decideIfDue would otherwise retry
-		// the save at every tick.
-		o.saved = statefile.State{FailedStop: s.FailedStop}
-		o.options.Metrics.StateErrors.Inc()
-		o.options.Log.Error(err, "Could not store the desired state; it will be lost if the program restarts")
-	}
 }
 
 // SetUnit sets the Unit of a new config file. The runtime steps down if the file names another active runtime: the kubelet updates the
@@ -201,7 +136,10 @@ func (o *Outputs) SetUnit(unit configfile.Unit) {
 	defer o.commitMu.Unlock()
 	if desired := o.mode().Desired; desired != nil && desired.UID != unit.UID {
 		o.options.Log.Info("Ignoring the stored desired state of another Unit", "uid", desired.UID)
-		o.locked(func() { o.stop = stop{} })
+		o.locked(func() {
+			o.stop.attempt.End()
+			o.stop = unitStop{}
+		})
 		o.commit(nil /* desired */, nil /* decision */, false /* fromServer */)
 	}
 }

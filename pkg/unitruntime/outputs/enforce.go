@@ -190,7 +190,7 @@ func (a pathAttempt) write(ctx context.Context, kind string, p *schedule.Point) 
 	a.record(t, func(o *schedule.HeldOutput) {
 		if result.Response == delivery.Accepted {
 			wait := min(a.device.Tolerance().FaultTime, a.current.config.Logic.TimeToStop(), safevalue.MaxWait)
-			a.stop.readback.Record(t.TagKey, ended.Add(wait))
+			a.unit.recordReadback(t.TagKey, ended.Add(wait))
 		}
 		if kind == kindRefresh {
 			o.RecordRefresh(ended, result.Response)
@@ -216,7 +216,7 @@ func (a pathAttempt) beforeWrite(ctx context.Context, p *schedule.Point) {
 		if !p.Evidence.LeftAt.IsZero() {
 			// The Output had its safe value and has left it, which may mean that the stop has failed. Evaluate that now, because this write
 			// is about to correct the Output and so erase the evidence.
-			a.assessStop(a.now())
+			a.unit.assessStop(a.now())
 		}
 		next = a.nextTask(a.catchUp())
 	})

@@ -6,51 +6,29 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stop"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
 // Equipment may keep moving although the runtime has stopped it. The last resort is the watchdog of its device: if the runtime pauses the
 // watchdog values, the device goes to its own safe state. But such equipment may start again with the next watchdog value. So:
 //  1. A stop fails if readings show a movement for longer than safeWithin.
-//  2. The failed stop is latched (stop.failed): all watchdogs stay paused, even if the equipment is now at standstill.
+//  2. The failed stop is latched (unitStop.failed): all watchdogs stay paused, even if the equipment is now at standstill.
 //  3. A user repairs the fault and sends CLEAR. The runtime sends the stop again, and resumes the watchdogs.
 //  4. Whenever a watchdog resumes, a probation of safeWithin begins. A new movement in this time fails the stop at once.
 //  5. When the equipment has been safe for safeWithin after CLEAR, the runtime reports the stop to the server as proven.
 //
-// The state machine is stopstate.Machine. This file connects it with users' commands, the devices and the server. The callers of all
-// functions except failedStop hold the lock.
-//
-// stop.state is that machine, and stop.inputs are its last observations. stop.attempt measures safeWithin, and is nil until the last
-// sequence of the run has ended.
+// The state machine is stopstate.Machine. This file connects it with users' commands, the devices and the server. All callers hold the
+// lock.
 
 // These are the values for the parameter of Machine.Command. ABORT after HOLD is a new command, and a second HOLD is a repeated one.
 const (
 	newCommand      = false
 	repeatedCommand = true
 )
-
-func (o *Outputs) failedStop() *v1alpha1.FailedStop {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.stop.failed
-}
-
-// adopt takes over a failed stop that the server or the state file has stored. stored may be nil.
-func (s *stop) adopt(stored *v1alpha1.FailedStop) {
-	if !stored.Latched() || s.isLatched(stored.ID) {
-		return
-	}
-	s.failed = &v1alpha1.FailedStop{ID: stored.ID, Tag: stored.Tag, Message: stored.Message}
-	s.state = stopstate.NewFailed()
-}
-
-func (s *stop) isLatched(id string) bool { return s.failed != nil && s.failed.ID == id }
-
-// atStandstill reports whether the equipment is known to stand still. It also uses the last readings, because the phase of a failed stop
-// does not change when the movement ends.
-func (s *stop) atStandstill() bool {
-	return s.state.Phase() == stopstate.Confirmed || s.inputs.Motion == stopstate.MotionEnded
-}
 
 // clearedStop returns the ID of a failed stop that a user has cleared, or "". The server keeps that record in the desired state, no longer
 // latched, until the runtime reports the stop as proven (stages 3 to 5).
@@ -63,7 +41,7 @@ func (m *mode) clearedStop() string {
 }
 
 // followCommands passes a change of the mode to the state of the stop.
-func (s *stop) followCommands(m, before *mode, now time.Time) {
+func (s *unitStop) followCommands(m, before *mode, now time.Time) {
 	switch {
 	case s.isLatched(m.clearedStop()):
 		// A user has cleared the failed stop that is latched here.
@@ -94,15 +72,15 @@ func (s *stop) followCommands(m, before *mode, now time.Time) {
 }
 
 // clear ends a failed stop and a pause of the watchdogs. It does not end the alarm of equipment that is not safe.
-func (s *stop) clear(now time.Time) {
+func (s *unitStop) clear(now time.Time) {
 	s.failed = nil
 	s.inputs.Now = now
 	s.state.Clear(s.inputs)
-	s.attempt.restartTime(now)
+	s.attempt.RestartTime(now)
 	if s.attempt != nil && !s.state.Clearing() {
 		// s.state.Clear has left Clearing false, which means that the equipment moved or could not be observed at CLEAR. Keep reporting it
 		// as not safe, although safeWithin has just begun again.
-		s.attempt.notSafe = true
+		s.attempt.RecordNotSafe()
 	}
 }
 
@@ -112,7 +90,7 @@ func (o *Outputs) advanceStop(in stopstate.Inputs) {
 	s := &o.stop
 	s.inputs = in
 	if restartsTime := s.state.Observe(in); restartsTime {
-		s.attempt.restartTime(in.Now)
+		s.attempt.RestartTime(in.Now)
 	}
 	if s.state.Phase() == stopstate.Failed {
 		o.failStop(in.Contradiction)
@@ -127,7 +105,7 @@ func (o *Outputs) failStop(cause stopstate.Contradiction) {
 	}
 	// The reading shows only the effect. Use the past tense for its cause, because the message stays until CLEAR.
 	for _, w := range o.current.sortedWriters {
-		if refusal := w.refusal(); refusal != "" {
+		if refusal := w.refusal(s.attempt); refusal != "" {
 			cause.Message += "; " + w.module + " refused " + refusal
 			break
 		}
@@ -151,11 +129,11 @@ func (o *Outputs) failStop(cause stopstate.Contradiction) {
 // scopeGrew reports whether the stop now covers something that an earlier confirmation has not checked: the definition of the safe state
 // (hold plan) was edited, a sensor is no longer bypassed, or a device is back in service. bypassed has the tags of the sensors that are
 // bypassed now. The function remembers the current scope for the next call.
-func (s *stop) scopeGrew(m *mode, bypassed []string) bool {
+func (s *unitStop) scopeGrew(m *mode, bypassed []string) bool {
 	// exempt are the sensors and devices that need not confirm the stop now.
 	exempt := slices.Clone(bypassed)
 	for module := range m.devices {
-		if m.outOfService(module) {
+		if !m.takesPart(module) {
 			exempt = append(exempt, module)
 		}
 	}
@@ -168,7 +146,7 @@ func (s *stop) scopeGrew(m *mode, bypassed []string) bool {
 
 // prove measures how long the equipment has been safe without interruption since a CLEAR (stage 5). It returns true once, when that
 // time reaches safeWithin.
-func (s *stop) prove(m *mode, now time.Time) bool {
+func (s *unitStop) prove(m *mode, now time.Time) bool {
 	cleared := m.clearedStop()
 	switch {
 	case cleared == "", s.failed != nil:
@@ -186,4 +164,26 @@ func (s *stop) prove(m *mode, now time.Time) bool {
 		return true
 	}
 	return false
+}
+
+// refusal describes the first write that a device refuses although its equipment needs it to stop, with the device's reason. It returns ""
+// if there is none. a may be nil.
+func (w *writer) refusal(a *stop.Attempt) string {
+	if isLost(w.device) || w.stop.State() == schedule.Released {
+		return ""
+	}
+	if message, refused := w.stop.RefusedCommand(a); refused {
+		return "its stop command: " + message
+	}
+	goals := w.goals()
+	for _, p := range w.points {
+		lacksSafeValue := goals.Enforces(p) && p.Hold.Response != delivery.Accepted && p.Hold.Readback != safevalue.SafeValue
+		switch {
+		case p.Pulse != nil && p.Pulse.Refuses():
+			return "to end the pulse of " + p.Tag.Path() + ": " + p.Pulse.Failure.Message
+		case lacksSafeValue && p.Hold.Failure.Refusal:
+			return "the safe value of " + p.Tag.Path() + ": " + p.Hold.Failure.Message
+		}
+	}
+	return ""
 }

@@ -35,7 +35,7 @@ func (s *failoverCheck) observe(m *mode, feedback []conditions.Feedback) (stoppe
 	default:
 		// The equipment is at standstill. Suspect the previous runtime only if the Unit has stop commands that it could have sent.
 		surprising := s.pending && !s.expected
-		stopped = surprising && len(m.commandedModules(v1alpha1.SequenceHold)) > 0
+		stopped = surprising && len(m.commandedDevices(v1alpha1.SequenceHold)) > 0
 		s.expected = true
 	}
 	// This observation was conclusive. Keep checking only while the failover lasts, because the previous runtime may still act.

@@ -10,9 +10,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // After a stop, sensors must confirm that the equipment is at standstill. Their readings are the feedback for safeWhen. The regular polling
@@ -69,7 +70,7 @@ func (o *Outputs) followFeedback(ctx context.Context) {
 		if len(m.config.Logic.SafeWhen) > 0 && (m.holds() || o.hasPendingStop()) {
 			wait = tick
 		}
-		notify.Wait(ctx, o.options.Clock, wait, changed)
+		wakeup.Wait(ctx, o.options.Clock, wait, changed)
 	}
 }
 
@@ -84,7 +85,7 @@ func (o *Outputs) dueFeedback(last map[*values.Device]feedbackRead) (*mode, map[
 		return m, nil
 	case o.stop.attempt != nil:
 		// The Unit has finished its stop sequence, and its standstill is being supervised.
-		readAfter = o.stop.attempt.readAfter()
+		readAfter = o.stop.attempt.ReadAfter()
 	case !m.canDeliverPendingStop():
 		// Neither the Unit nor a single reachable device is being stopped.
 		return m, nil
@@ -105,15 +106,15 @@ func (o *Outputs) dueFeedback(last map[*values.Device]feedbackRead) (*mode, map[
 	return m, tags
 }
 
-// byDevice groups the tags that can be read by their device.
-func (p *plan) byDevice(keys []runtimeapi.TagKey) map[*values.Device][]*config.Tag {
-	tags := map[*values.Device][]*config.Tag{}
-	for _, key := range keys {
-		t, d, err := p.source(key)
-		readable := err == nil && t.Readable()
-		if readable && !slices.Contains(tags[d], t) {
-			tags[d] = append(tags[d], t)
-		}
-	}
-	return tags
+// hasPendingStop reports whether any device has a pending stop.
+func (o *Outputs) hasPendingStop() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.ContainsFunc(o.current.sortedWriters, func(w *writer) bool { return w.stop.State() == schedule.AwaitingStop })
+}
+
+// canDeliverPendingStop reports whether a device that has a pending stop can be reached. The caller holds the lock.
+func (m *mode) canDeliverPendingStop() bool {
+	deliverable := func(w *writer) bool { return w.stop.State() == schedule.AwaitingStop && !isLost(w.device) }
+	return slices.ContainsFunc(m.sortedWriters, deliverable)
 }

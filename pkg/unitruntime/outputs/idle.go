@@ -49,7 +49,7 @@ func (o *Outputs) idleSigns() (signs []idleSign) {
 	m := &o.current
 	for w, p := range m.points() {
 		switch {
-		case !p.Unwritten() || !p.Compared() || w.outOfService():
+		case !p.Unwritten() || !p.Compared() || !w.stop.TakesPart():
 			// The tag shows nothing about the equipment.
 		case o.differs(p, schedule.LostReadings):
 			// Require as many readings in a row as for a lost value, so that one odd reading does not count.

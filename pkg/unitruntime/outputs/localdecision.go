@@ -147,7 +147,7 @@ func (m *mode) lostOutputs() []runtimeapi.HoldCause {
 		switch {
 		case !p.IsOutput() || !p.IsLost():
 			// Only an Output that has lost its value holds the Unit.
-		case p.WriteOnce() || w.outOfService():
+		case p.WriteOnce() || !w.stop.TakesPart():
 			// The tag's onDifference allows another value, or people may be working on the device.
 		case len(causes) < maxCauses:
 			causes = append(causes, runtimeapi.HoldCause{
@@ -156,4 +156,23 @@ func (m *mode) lostOutputs() []runtimeapi.HoldCause {
 		}
 	}
 	return causes
+}
+
+// superviseRunOn is called periodically. It cuts a long stop sequence short after a fault, and enforces the safe values at dueAt.
+func (o *Outputs) superviseRunOn() {
+	m := o.mode()
+	now := o.now()
+	switch dueAt := m.runOn.DueAt; {
+	case m.holdEndsSooner(now) && m.hasFault(o.options.Failed(), now):
+		o.options.Log.Info("A fault ends the stop sequence; the hold sequence follows")
+		o.update(func(current *mode) {
+			// m is an earlier copy. The same epoch means that the same sequence is still running.
+			if current.epoch == m.epoch {
+				current.changeToHoldSteps(now)
+			}
+		})
+	case !dueAt.IsZero() && !now.Before(dueAt):
+		// Further safe values are due. An empty update calls followRunOn, which enforces them.
+		o.update(func(*mode) {})
+	}
 }

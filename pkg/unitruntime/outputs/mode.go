@@ -2,9 +2,6 @@ package outputs
 
 import (
 	"context"
-	"time"
-
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -17,7 +14,7 @@ import (
 )
 
 // The mode combines all that decides what the runtime may write: the desired state from the server, the runtime's own decisions, and the
-// config. This file defines the mode and the questions that other files ask about it. transition.go changes it.
+// config. This file defines the mode and the questions that other files ask about it. update.go changes it.
 
 // activity is what the runtime does with the equipment.
 type activity uint8
@@ -191,25 +188,36 @@ func (m *mode) stopping() bool {
 	return m.goal.Stops() || usesStop
 }
 
-func (o *Outputs) mode() *mode {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return new(o.current)
+// inherited reports whether the Unit's current state began before this runtime was in charge.
+func (m *mode) inherited() bool { return m.refusal == refusalInherited }
+
+// lateTakeover reports whether this runtime has inherited a stop whose sequence is over: the Unit is Held, for example, not Holding.
+func (m *mode) lateTakeover() bool {
+	return m.inherited() && isa88.HoldOf(m.Desired.State) == m.Desired.State
 }
 
-// State returns the current DesiredState.State, or "".
-func (o *Outputs) State() isa88.State {
-	return ptr.Deref(o.mode().Desired, runtimeapi.DesiredState{}).State
+func (m *mode) phase() schedule.Phase {
+	switch {
+	case m.enforced:
+		return schedule.PhaseSafeValues
+	case m.stopping():
+		return schedule.PhaseStopSteps
+	case m.observedState() == isa88.Idle:
+		return schedule.PhaseIdle
+	default:
+		return schedule.PhaseRun
+	}
 }
 
-// IsActiveRuntime reports whether the current desired state names this pod as the active runtime.
-func (o *Outputs) IsActiveRuntime() bool { return o.mode().IsNamed() }
-
-// SteppedDown reports whether another runtime has taken over.
-func (o *Outputs) SteppedDown() bool { return o.mode().SteppedDown }
-
-// Uptime returns the time since the process started.
-func (o *Outputs) Uptime() time.Duration { return o.now().Sub(o.started) }
-
-// SinceDesiredState returns the time since the last desired state, or since the process started.
-func (o *Outputs) SinceDesiredState() time.Duration { return o.now().Sub(o.mode().LastContact) }
+// skipsCommands reports whether this Unit must send no stop commands to a device. The server lists a tag in m.skipped if another tag owns
+// the same physical output. One skipped Command excludes the whole device.
+func (m *mode) skipsCommands(module string) bool {
+	for key := range m.skipped {
+		t := m.config.Tag(key)
+		isCommand := t != nil && t.Role == v1alpha1.TagRoleCommand
+		if isCommand && t.IOModule == module {
+			return true
+		}
+	}
+	return false
+}

@@ -5,9 +5,11 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stop"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
@@ -165,4 +167,42 @@ func (p *paths) recordFailure(d *values.Device, started, now time.Time, errs map
 	if err := errs[otherRoute]; err != nil && delivery.ProblemOf(err) != p.unreachable {
 		p.unreachable.Message += "; other path: " + driver.CauseOf(err)
 	}
+}
+
+// haltedOrReplaced reports whether a device has shown that it is halted or replaced. The device may be nil.
+func haltedOrReplaced(d *values.Device) bool {
+	if d == nil {
+		return false
+	}
+	return d.ShowsHalt() || d.Replaced() != nil
+}
+
+// linkOf returns the state of the connection to a device, which may be nil.
+func linkOf(d *values.Device) stop.Link {
+	if d == nil {
+		return stop.Link{Lost: true}
+	}
+	return stop.Link{Lost: isLost(d), ResumedAt: d.ResumedAt(), RecoveredFrom: d.RecoveredFrom()}
+}
+
+// readNow reads tags on the first path that works, and reports whether any did. It returns no values, because the store delivers the
+// readings to the conditions and the writers. It does not read from replaced hardware, or through a driver that hangs (Stalled).
+func readNow(ctx context.Context, d *values.Device, tags []*config.Tag, forHold bool) bool {
+	if forHold {
+		ctx = driver.With(ctx, driver.Options{Hold: true})
+	}
+	read := func(path driver.Device) error { return d.ReadNow(ctx, path, tags) }
+	for _, r := range routesOf(d, forHold) {
+		if d.Replaced() != nil || ctx.Err() != nil {
+			return false
+		}
+		if r == otherRoute && d.OnOtherPath(read) == nil {
+			return true
+		}
+		usable := r == usualRoute && !d.Stalled()
+		if usable && read(d.Driver) == nil {
+			return true
+		}
+	}
+	return false
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // Before the server executes START or RESTART, it asks the runtime whether the equipment may start, by adding a Check to the desired state.
@@ -67,7 +67,7 @@ func (o *Outputs) serveChecks(ctx context.Context) {
 		if result != nil {
 			o.options.Changes.Notify()
 		}
-		notify.Wait(ctx, o.options.Clock, wait, modeChanged)
+		wakeup.Wait(ctx, o.options.Clock, wait, modeChanged)
 	}
 }
 
@@ -79,7 +79,7 @@ func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi
 	m.readAll(ctx, keys)
 	// Read again for a while if a device does not yet show a value that was written a moment ago.
 	for o.now().Sub(start.Since) < maxReadbackWait && len(o.readbackBlockers(check)) > 0 {
-		if !notify.Wait(ctx, o.options.Clock, delivery.SettleDelay, nil) {
+		if !wakeup.Wait(ctx, o.options.Clock, delivery.SettleDelay, nil) {
 			break
 		}
 		m.readAll(ctx, keys)
@@ -160,7 +160,7 @@ func (m *mode) requiredPoints(check runtimeapi.Check) []*schedule.Point {
 	}
 	var needed []*schedule.Point
 	for w, p := range m.points() {
-		if !w.outOfService() && w.requiresValue(p, check.Command) {
+		if w.stop.TakesPart() && w.requiresValue(p, check.Command) {
 			needed = append(needed, p)
 		}
 	}
@@ -169,7 +169,7 @@ func (m *mode) requiredPoints(check runtimeapi.Check) []*schedule.Point {
 
 // requiresValue reports whether an automatic START or RESTART needs the expected value of a tag.
 func (w *writer) requiresValue(p *schedule.Point, command v1alpha1.UnitCommandName) bool {
-	m := &w.current
+	m := w.current
 	stepWrites := func(name v1alpha1.SequenceName) bool {
 		return plantconfig.WritesTag(m.config.Logic.Sequences.Steps(name), p.Tag.Path())
 	}

@@ -53,7 +53,7 @@ func (w *writer) observeSafeValue(p *schedule.Point, r values.Reading) {
 		p.Hold.RecordReading(r.At, safevalue.SafeValue, "")
 		p.Evidence = stopstate.Evidence{WasSafe: true}
 		if p.Hold.Readback == safevalue.SafeValue {
-			w.stop.readback.Record(p.Tag.TagKey, r.At)
+			w.unit.recordReadback(p.Tag.TagKey, r.At)
 		}
 	default:
 		difference := schedule.DescribeDifference(p.Tag, *p.Tag.SafeValue, r.Raw, p.Hold.Wrote())

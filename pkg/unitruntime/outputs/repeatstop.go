@@ -3,150 +3,127 @@ package outputs
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
-	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stop"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
 
 // A device can miss or ignore its stop commands. This file repeats the stop sequence for such devices. Unlike an ordinary sequence, a
-// repetition goes on after a failure. The stop attempt decides when the commands are due again.
+// repetition goes on after a failure. Package stop decides when the commands are due again.
+//
+// There are two senders, because a sequence has an order: the Unit's stop repeats the steps for all its due devices together, and each
+// pending stop repeats them only for its own device.
 
 // repeatStopCommands runs the stop sequence for the devices whose commands are due. It leaves out the busy devices, which are part of
-// another repetition. It returns false if no commands were due.
+// another stop.Repetition. It returns false if no commands were due, or if m is outdated.
 func (o *Outputs) repeatStopCommands(ctx context.Context, m *mode, busy map[string]bool) bool {
-	a, next := o.beginRepetition(m, busy)
-	if a == nil {
-		return false
-	}
-	o.sendStopCommands(ctx, m, next)
-	o.locked(func() { a.endRepetition(m.config.Logic.Sequences.StopSteps(m.goal), o.now()) })
-	return true
-}
-
-// beginRepetition returns the current stop attempt, and the repetition that it begins there. The attempt is nil if no commands are due, or
-// if m is outdated.
-func (o *Outputs) beginRepetition(m *mode, busy map[string]bool) (*stopAttempt, repetition) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.assessStop(o.now())
-	a := o.stop.attempt
-	due := maps.Clone(o.stop.due)
-	if busy != nil {
-		// The run-on is not over, so a false safeWhen is no reason to repeat accepted commands.
-		maps.DeleteFunc(due, func(module string, _ bool) bool { return busy[module] || a.deliveries[module].Delivered() })
-	}
-	if len(due) == 0 || o.current.epoch != m.epoch {
-		return nil, repetition{}
-	}
-	r := repetition{modules: map[string]bool{}, refused: map[string]bool{}, busy: busy, record: a.record}
-	// If this runtime took over a finished stop (lateTakeover), the first run was the previous runtime's.
-	r.firstRun = !a.sequenceRan && !a.lateTakeover
-	resumeAt := a.beginRepetition(m.config.Logic.TimeToStop(), o.now())
-	steps := m.config.Logic.Sequences.StopSteps(m.goal)
-	for module := range due {
-		// A retry must begin with the device's first command. If the sequence resumes after that, the retry gets its own repetition.
-		if d := a.deliveries[module]; d.Pending || resumeAt == 0 || m.firstCommand(steps, module) >= resumeAt {
-			r.modules[module] = true
-			r.refused[module] = d.RetriesRefusal()
-			d.Begin()
+	var r *stop.Repetition
+	o.locked(func() {
+		o.assessStop(o.now())
+		if len(o.stop.due) > 0 && o.current.epoch == m.epoch {
+			r = o.stop.attempt.BeginRepetition(m.stopSteps(m.goal), o.stop.due, busy, m.config.Logic.TimeToStop(), o.now())
 		}
-	}
-	r.steps = m.stepsToRepeat(resumeAt, r.modules)
-	r.skipServedWaits(m)
-	return a, r
-}
-
-// stepsToRepeat returns the stop steps from the index resumeAt, where the last attempt has failed. It returns all stop steps if a due
-// device would otherwise get none of its commands.
-func (m *mode) stepsToRepeat(resumeAt int, due map[string]bool) []v1alpha1.Step {
-	steps := m.config.Logic.Sequences.StopSteps(m.goal)
-	for module := range due {
-		if m.lastCommand(steps, module) < resumeAt {
-			return steps
+		if r != nil && !m.resistsStop() {
+			r.SkipServedWaits()
 		}
+	})
+	if r != nil {
+		o.repeat(ctx, m, r)
 	}
-	return steps[min(resumeAt, len(steps)):]
+	return r != nil
 }
 
-// repetition is one run of the stop sequence, only for the devices whose commands are due.
-type repetition struct {
-	steps   []v1alpha1.Step
-	modules map[string]bool
-	// refused is true for the devices that get a retry because they have refused their last attempt.
-	refused map[string]bool
-	// busy has the devices that an outer repetition still has to stop. It is nil outside the waits of a run-on.
-	busy map[string]bool
-	// firstRun is true if the sequence has not run before. Only then do long waits (a run-on, such as cooling) get their full time.
-	firstRun bool
-	// record gets the result of each device, with the lock held.
-	record func(module string, result delivery.Result, now time.Time)
+// sendPendingStops sends the commands of the pending stops when they are due, until ctx ends. Each device has its own goroutine.
+func (o *Outputs) sendPendingStops(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	due, cancel := o.pendingStops.Subscribe()
+	defer cancel()
+	for wakeup.Wait(ctx, o.options.Clock, idleWait, due) {
+		o.locked(func() {
+			for _, w := range o.current.sortedWriters {
+				if !w.stop.CommandsDue() {
+					continue
+				}
+				m := new(o.current)
+				m.epoch = w.pendingEpoch
+				r := w.stop.BeginRepetition(m.stopSteps(m.goal))
+				if !m.resistsStop() {
+					r.SkipServedWaits()
+				}
+				running.Go(func() {
+					ctx, cancel := m.bind(ctx)
+					defer cancel()
+					o.repeat(ctx, m, r)
+				})
+			}
+		})
+	}
 }
 
-// skipServedWaits lets a retry of refusals begin with its first command, because the refused attempts have already waited for the steps
-// before it. The waits stay while an Output resists its safe value, because they may be for that Output. The caller holds the lock.
-func (r *repetition) skipServedWaits(m *mode) {
+// resistsStop reports whether an Output resists its safe value. The waits of a retry may then be for that Output. The caller holds the
+// lock.
+func (m *mode) resistsStop() bool {
 	for w, p := range m.points() {
-		if w.service.state != schedule.Released && p.ResistsStop() {
-			return
+		if w.stop.State() != schedule.Released && p.ResistsStop() {
+			return true
 		}
 	}
-	first := len(r.steps)
-	for module := range r.modules {
-		if !r.refused[module] {
-			return
-		}
-		first = min(first, m.firstCommand(r.steps, module))
-	}
-	r.steps = r.steps[max(first, 0):]
+	return false
 }
 
-// sendStopCommands runs the waits of r.steps, and the Commands for the devices in r.modules. It skips the steps that write Outputs,
+func (o *Outputs) repeat(ctx context.Context, m *mode, r *stop.Repetition) {
+	o.sendStopCommands(ctx, m, *r)
+	o.locked(func() { r.End(o.now()) })
+}
+
+// sendStopCommands runs the waits of r.Steps, and the Commands for the devices in r.Modules. It skips the steps that write Outputs,
 // because the safe values are enforced separately. It goes on after a wait has timed out.
 //
 // After a failed command, the same device gets no further command in this attempt. The commands may depend on each other: if "command code
 // = stop" has failed, "execute" would execute the previous code.
-func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r repetition) {
-	waits, cancel := o.limitWaits(ctx, m, r.firstRun)
+func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r stop.Repetition) {
+	waits, cancel := o.limitWaits(ctx, m, r.FirstRun)
 	defer cancel()
-	steps := r.steps
-	due := maps.Clone(r.modules)
+	steps := r.Steps
+	due := maps.Clone(r.Modules)
 	withheld := withheldEvents{}
 	var others sync.WaitGroup
 	defer others.Wait()
-	for i := range steps {
+	for i, step := range steps {
 		if len(due) == 0 || ctx.Err() != nil {
 			break
 		}
-		if steps[i].Write == nil {
-			o.waitInRepetition(ctx, m, r, due, func() { _ = o.waitStep(waits, &steps[i], true /* forHold */) })
+		if step.Write == nil {
+			o.waitInRepetition(ctx, m, r, due, func() { _ = o.waitStep(waits, step.Step, true /* forHold */) })
 			continue
 		}
-		t := permit.CommandOf(m.config, steps[i])
-		if t == nil || !due[t.IOModule] {
+		if !due[step.Module] {
 			continue
 		}
 		endSplit := o.splitAtShutdown(ctx, m, r, steps[i:], due, &others)
 		var result delivery.Result
-		if r.refused[t.IOModule] {
-			result = o.retryStopCommand(ctx, m, &steps[i], t.IOModule, withheld)
+		if r.Refused[step.Module] {
+			result = o.retryStopCommand(ctx, m, step.Step, step.Module, withheld)
 		} else {
-			result = o.sendStopCommand(ctx, m, &steps[i], o.recordEvent)
-			o.options.Log.Info("Stop command", "tag", t.Path(), "value", steps[i].Write.Value, "outcome", result.Outcome())
+			result = o.sendStopCommand(ctx, m, step.Step, o.recordEvent)
+			o.options.Log.Info("Stop command", "tag", step.Write.Tag, "value", step.Write.Value, "outcome", result.Outcome())
 		}
 		if split := endSplit(); split {
-			due = map[string]bool{t.IOModule: true}
+			due = map[string]bool{step.Module: true}
 		}
 		// The attempt for a device ends with its first failure or its last command.
-		if result.Response != delivery.Accepted || m.lastCommand(steps, t.IOModule) == i {
-			o.locked(func() { r.record(t.IOModule, result, o.now()) })
-			delete(due, t.IOModule)
+		if result.Response != delivery.Accepted || steps.LastCommand(step.Module) == i {
+			o.locked(func() { r.Record(step.Module, result, o.now()) })
+			delete(due, step.Module)
 		}
 	}
 	o.recordWithheld(withheld)
@@ -180,19 +157,19 @@ func (o *Outputs) recordWithheld(withheld withheldEvents) {
 
 // waitInRepetition calls wait. A run-on can take minutes, so the devices that do not wait for it get their retries meanwhile: a burner
 // that has refused its stop must not wait until its fan has stopped. due has the devices that get commands after the wait.
-func (o *Outputs) waitInRepetition(ctx context.Context, m *mode, r repetition, due map[string]bool, wait func()) {
-	if !r.firstRun || !m.stopsWithRunOn() {
+func (o *Outputs) waitInRepetition(ctx context.Context, m *mode, r stop.Repetition, due map[string]bool, wait func()) {
+	if !r.FirstRun || !m.stopsWithRunOn() {
 		wait()
 		return
 	}
 	busy := maps.Clone(due)
-	maps.Copy(busy, r.busy)
+	maps.Copy(busy, r.Busy)
 	untilEnd, end := context.WithCancel(context.Background())
 	go func() {
 		defer end()
 		wait()
 	}()
-	for notify.Wait(untilEnd, o.options.Clock, tick, nil) {
+	for wakeup.Wait(untilEnd, o.options.Clock, tick, nil) {
 		o.repeatStopCommands(ctx, m, busy)
 	}
 }
@@ -216,9 +193,38 @@ func (o *Outputs) limitWaits(ctx context.Context, m *mode, firstRun bool) (conte
 		limit = physicalrules.MaxStopTime
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
-	stop := context.AfterFunc(o.waits, cancel)
+	unbind := context.AfterFunc(o.waits, cancel)
 	return ctx, func() {
-		stop()
+		unbind()
 		cancel()
+	}
+}
+
+// splitAtShutdown keeps an unresponsive device from delaying the stop commands of the others beyond runtimeapi.StopLimit. The caller is
+// about to send the Command of steps[0]. If that limit passes before it calls end, each other due device gets its remaining commands in a
+// goroutine of running, and end returns true.
+func (o *Outputs) splitAtShutdown(
+	ctx context.Context, m *mode, r stop.Repetition, steps permit.Steps, due map[string]bool, running *sync.WaitGroup,
+) (end func() (split bool)) {
+	current := steps[0].Module
+	others := slices.DeleteFunc(slices.Collect(maps.Keys(due)), func(module string) bool { return module == current })
+	started := make(chan struct{})
+	prevent := context.AfterFunc(o.waits, func() {
+		defer close(started)
+		for _, module := range others {
+			part := r
+			part.Steps = steps
+			part.Modules = map[string]bool{module: true}
+			// The waits are over, so no part runs on.
+			part.FirstRun = false
+			running.Go(func() { o.sendStopCommands(ctx, m, part) })
+		}
+	})
+	return func() bool {
+		if prevent() {
+			return false
+		}
+		<-started
+		return true
 	}
 }

@@ -22,14 +22,20 @@ import (
 // An Output that shows a wrong value (ReasonNotKept) always gets its message.
 const maxExplained = 64
 
-// ReportedState returns the current desired state and the state of the outputs.
+// ReportedState assesses the equipment, and returns the current desired state and the state of the outputs.
 func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.assessStop(o.now())
+	reported := o.assessSafeState()
+	reported.EquipmentCheck = o.checkEquipment()
+	return o.report(*reported)
+}
+
+// report adds the remaining fields to the result of an assessment. The caller holds the lock.
+func (o *Outputs) report(reported runtimeapi.ReportedState) runtimeapi.ReportedState {
 	m := &o.current
 	drained := m.drained()
-	reported := *o.reportSafeState()
 	reported.Desired = m.Desired
 	reported.LocalDecision = m.Decision
 	reported.FailedStop = o.stop.failed
@@ -68,10 +74,9 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	}
 	o.addBlockers(&reported)
 	o.addUnsafeTags(&reported)
-	reported.EquipmentCheck = o.checkEquipment()
 	for _, w := range m.sortedWriters {
 		w.addProblems(&reported)
-		if refusal := w.refusal(); refusal != "" {
+		if refusal := w.refusal(o.stop.attempt); refusal != "" {
 			reported.Refusals = append(reported.Refusals, runtimeapi.Refusal{IOModule: w.module, Message: refusal})
 		}
 		for _, p := range w.points {
@@ -138,11 +143,23 @@ func (m *mode) applied(reported *runtimeapi.ReportedState) bool {
 	}
 }
 
-// reportSafeState returns the part of the reported state that shows whether the equipment is safe. The caller holds the lock.
-func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
+// assessSafeState returns the part of the reported state that shows whether the equipment is safe. Any failure ends the wait for
+// readbacks. So the wait neither delays the report of that failure, nor turns it into Pending later. The caller holds the lock.
+func (o *Outputs) assessSafeState() *runtimeapi.ReportedState {
+	reported, awaitsReadback := o.describeSafeState()
+	if reported.SafeState() == metav1.ConditionFalse {
+		o.stop.readback = safevalue.Wait{}
+		if awaitsReadback {
+			reported, _ = o.describeSafeState()
+		}
+	}
+	return reported
+}
+
+// describeSafeState also reports whether the wait for readbacks hides a difference.
+func (o *Outputs) describeSafeState() (reported *runtimeapi.ReportedState, awaitsReadback bool) {
 	m := &o.current
-	awaitsReadback := false
-	reported := &runtimeapi.ReportedState{Equipment: o.stop.equipment}
+	reported = &runtimeapi.ReportedState{Equipment: o.stop.equipment}
 	if m.goal.EndsWithSafeValues() {
 		enforcing := m.holds() && m.configured()
 		reported.BeforeSafeValues = !enforcing || !m.drained()
@@ -168,18 +185,11 @@ func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 			}
 		}
 	}
-	// Any failure ends the wait for readbacks. So the wait neither delays the report of that failure, nor turns it into Pending later.
-	if reported.SafeState() == metav1.ConditionFalse {
-		o.stop.readback = safevalue.Wait{}
-		if awaitsReadback {
-			return o.reportSafeState()
-		}
-	}
-	return reported
+	return reported, awaitsReadback
 }
 
 // outstandingEntry describes an Output that is not known to have its safe value.
-func (s *stop) outstandingEntry(p *schedule.Point, c safevalue.Comparison) runtimeapi.HoldWrite {
+func (s *unitStop) outstandingEntry(p *schedule.Point, c safevalue.Comparison) runtimeapi.HoldWrite {
 	entry := entryOf(p.Tag, c.Problem)
 	entry.Unreachable = c.State == safevalue.Unreachable
 	// If an Output becomes unreachable after the stop was confirmed, report it only as unobserved, because no reading
@@ -244,7 +254,7 @@ func (o *Outputs) LostValues() (all []runtimeapi.Alarm) {
 	}
 	for _, w := range o.current.writers {
 		c := w.catchUp()
-		supervised := o.current.supervisesOutputs() && !w.outOfService()
+		supervised := o.current.supervisesOutputs() && w.stop.TakesPart()
 		for p, result := range schedule.CompareAll(w.points, c) {
 			// The Output still shows its safe value, but the device no longer accepts the periodic writes that keep it there.
 			if result.Lapsed && result.State == safevalue.Confirmed {

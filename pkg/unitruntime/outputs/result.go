@@ -11,9 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/util/digits"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // At the end of each run, the runtime records a result for the journal: the outcome, the counted amount, and the final values of the
@@ -29,96 +28,6 @@ const (
 	maxResultAge = time.Hour
 )
 
-// runResult follows one run until its result is recorded. STOP, ABORT or a completion sets outcome. The end of that sequence sets
-// stoppedAt, and the result is then pending. When the equipment is at rest, the result is recorded. A new run resets all fields.
-type runResult struct {
-	runID string
-	// outcome is Complete, Stopped or Aborted. It is empty while the run can continue, which includes Held.
-	outcome isa88.State
-	// why is the reason for the outcome, as the journal shows it.
-	why string
-	// outcomeFinal is true once the server has stored the outcome. Until then, a later command such as ABORT can replace it.
-	outcomeFinal bool
-	// stoppedAt is when the last sequence of the run ended. It is zero before that, and in a runtime that is not the active one.
-	stoppedAt time.Time
-	// recorded prevents a second result for the same run.
-	recorded bool
-}
-
-// follow updates the result after a change of the mode.
-func (r *runResult) follow(m *mode, now time.Time) {
-	if id := m.run().ID; id != r.runID {
-		*r = runResult{runID: id}
-	}
-	if r.runID == "" {
-		return
-	}
-	if !r.outcomeFinal {
-		r.setOutcome(m)
-		r.outcomeFinal = m.Desired.RunFinished
-	}
-	sequenceEnded := r.outcome != "" && !m.unfinished()
-	if sequenceEnded && m.inCharge() {
-		r.stoppedAt = cmp.Or(r.stoppedAt, now)
-	} else {
-		r.stoppedAt = time.Time{}
-	}
-}
-
-func (r *runResult) setOutcome(m *mode) {
-	switch m.goal {
-	case v1alpha1.SequenceStop:
-		r.outcome = isa88.Stopped
-		r.why = "STOP command"
-	case v1alpha1.SequenceAbort:
-		r.outcome = isa88.Aborted
-		r.why = "ABORT command"
-	case v1alpha1.SequenceComplete:
-		r.outcome = isa88.Complete
-		if m.Decision != nil {
-			r.why = "completeWhen: " + m.Decision.Completion
-		}
-	default:
-		r.outcome = ""
-		r.why = ""
-	}
-}
-
-// pending reports whether the result only waits for the equipment to come to rest.
-func (r *runResult) pending() bool { return !r.stoppedAt.IsZero() && !r.recorded }
-
-// stopIsLate reports whether the equipment may have missed its stop: the stop fails, or the time to stop is over. The counter of the batch
-// uses this to tell an overrun from the normal flow while a valve closes. The caller holds the lock.
-func (o *Outputs) stopIsLate() bool {
-	// After the time to stop, count any further flow as a leak, even if no sensor of safeWhen shows it.
-	return o.stopFails() || o.current.goal == v1alpha1.SequenceHold && o.stop.isOverdue(&o.current, o.now())
-}
-
-// stopFails reports whether a write of the stop has failed, or a device does not respond to it as it should. The caller holds the lock.
-func (o *Outputs) stopFails() bool {
-	if !o.current.goal.EndsWithSafeValues() {
-		return false
-	}
-	if e := o.current.execution; e != nil && e.failedWrite != nil {
-		return true
-	}
-	notSafe := o.stop.attempt != nil && o.stop.attempt.notSafe
-	// The watchdogs pause if the stop is overdue or has failed.
-	stopFails := notSafe || o.stop.state.PausesWatchdogs()
-	return stopFails || slices.ContainsFunc(o.current.sortedWriters, (*writer).missesStop)
-}
-
-// missesStop reports whether the device cannot be reached, or does not take a write that makes it safe: the safe value of an Output, or
-// the end of a pulse. A device that is out of service (released) gets no stop, and so misses none.
-func (w *writer) missesStop() bool {
-	if w.device == nil || w.service.state == schedule.Released {
-		return false
-	}
-	unreachable := w.device.State().Failing || haltedOrReplaced(w.device)
-	lacksStop := func(p *schedule.Point) bool { return p.Hold.MissedResponses > 0 || p.ResistsStop() }
-	return unreachable || slices.ContainsFunc(w.points, lacksStop)
-}
-
 // recordResults records the result of each run when its equipment is at rest, or after safeWithin, until ctx ends.
 func (o *Outputs) recordResults(ctx context.Context) {
 	modeChanged, cancel := o.modes.Subscribe()
@@ -131,7 +40,7 @@ func (o *Outputs) recordResults(ctx context.Context) {
 			o.recordResultAtRest(ctx, result)
 			wait = restPeriod
 		}
-		notify.Wait(ctx, o.options.Clock, wait, modeChanged)
+		wakeup.Wait(ctx, o.options.Clock, wait, modeChanged)
 	}
 }
 
@@ -142,7 +51,7 @@ func (o *Outputs) recordResultAtRest(ctx context.Context, result runResult) {
 	began := o.now()
 	overdue := began.Sub(result.stoppedAt) >= m.config.Logic.TimeToStop()
 	var safe bool
-	o.locked(func() { safe = result.outcomeFinal && o.reportSafeState().AtGoal() })
+	o.locked(func() { safe = result.outcomeFinal && o.assessSafeState().AtGoal() })
 	if !safe && !overdue {
 		return
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
 )
@@ -24,26 +23,6 @@ import (
 
 // runOnDelay is when a run-on enforces the Outputs that no remaining step writes. It leaves the last second of MaxStopTime for the writes.
 const runOnDelay = physicalrules.MaxStopTime - time.Second
-
-// duration returns how long a sequence can take: the sum of its waits, timeouts and pulses.
-func (p *plan) duration(name v1alpha1.SequenceName) time.Duration {
-	return p.durationOf(p.config.Logic.Sequences.Steps(name)...)
-}
-
-// durationOf is like duration for some steps.
-func (p *plan) durationOf(steps ...v1alpha1.Step) (total time.Duration) {
-	for _, step := range steps {
-		switch t := permit.CommandOf(p.config, step); {
-		case t != nil:
-			total += t.Pulse
-		case step.Wait != nil:
-			total += step.Wait.Duration
-		case step.Until != nil && step.Until.Timeout != nil:
-			total += step.Until.Timeout.Duration
-		}
-	}
-	return total
-}
 
 // runsOn reports whether the steps of a run-on are being executed now.
 func (m *mode) runsOn() bool {
@@ -92,36 +71,6 @@ func (m *mode) enforceOtherOutputs() {
 		}
 	}
 	m.runOn.Enforced = enforced
-}
-
-// remainingWrites returns the tags that the current step and the later ones write.
-func (e *execution) remainingWrites() map[runtimeapi.TagKey]bool {
-	tags := map[runtimeapi.TagKey]bool{}
-	for _, step := range e.steps[e.Step-1:] {
-		if step.Write != nil {
-			tags[runtimeapi.ParseTagKey(step.Write.Tag)] = true
-		}
-	}
-	return tags
-}
-
-// superviseRunOn is called periodically. It cuts a long stop sequence short after a fault, and enforces the safe values at dueAt.
-func (o *Outputs) superviseRunOn() {
-	m := o.mode()
-	now := o.now()
-	switch dueAt := m.runOn.DueAt; {
-	case m.holdEndsSooner(now) && m.hasFault(o.options.Failed(), now):
-		o.options.Log.Info("A fault ends the stop sequence; the hold sequence follows")
-		o.update(func(current *mode) {
-			// m is an earlier copy. The same epoch means that the same sequence is still running.
-			if current.epoch == m.epoch {
-				current.changeToHoldSteps(now)
-			}
-		})
-	case !dueAt.IsZero() && !now.Before(dueAt):
-		// Further safe values are due. An empty update calls followRunOn, which enforces them.
-		o.update(func(*mode) {})
-	}
 }
 
 // holdEndsSooner reports whether a run-on after STOP would end sooner if the whole hold sequence replaced its remaining steps. For

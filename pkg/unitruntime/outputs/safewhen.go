@@ -1,11 +1,10 @@
 package outputs
 
 import (
+	"slices"
 	"time"
 
-	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
 // Not every condition of safeWhen always counts: a user may bypass a broken sensor, or take a device out of service for a repair. This file
@@ -41,7 +40,7 @@ func (m *mode) checkSafeWhen(feedback []conditions.Feedback, now time.Time) safe
 		switch module := moduleOf(f); {
 		case m.skipsCommands(module):
 			// Another Unit commands this device, so its sensor is not supervised here.
-		case !m.outOfService(module):
+		case m.takesPart(module):
 			check.supervised = append(check.supervised, f)
 		case m.writers[module] != nil:
 			// The device is out of service, and is one that the Unit writes to, such as a drive. Its sensor shows the device's own
@@ -86,10 +85,18 @@ func summarize(feedback []conditions.Feedback) summary {
 	return s
 }
 
-// predates reports whether the reading of a condition is too old to show the effect of a command that was sent at sentAt. The reading must
-// be from visibleAt or later. The device's program must also have run since sentAt, because a stopped PLC keeps returning its last values.
-func predates(f conditions.Feedback, sentAt, visibleAt time.Time) bool {
-	return f.ReadAt.Before(visibleAt) || f.Device.AliveAt().Before(sentAt)
+// predates reports whether a reading of the conditions is too old to show the effect of a command that was sent at sentAt. Each must be
+// from visibleAt or later. The device's program must also have run since sentAt, because a stopped PLC keeps returning its last values.
+func predates(feedback []conditions.Feedback, sentAt, visibleAt time.Time) bool {
+	tooOld := func(f conditions.Feedback) bool {
+		return f.ReadAt.Before(visibleAt) || f.Device.AliveAt().Before(sentAt)
+	}
+	return slices.ContainsFunc(feedback, tooOld)
+}
+
+// sensorsOf returns the conditions that read a device and are not bypassed.
+func (c safeWhenCheck) sensorsOf(module string) []conditions.Feedback {
+	return slices.DeleteFunc(slices.Clone(c.trusted), func(f conditions.Feedback) bool { return moduleOf(f) != module })
 }
 
 // moduleOf returns the name of the IOModule of a condition's tag, or "".
@@ -98,19 +105,4 @@ func moduleOf(f conditions.Feedback) string {
 		return ""
 	}
 	return f.Device.Module().Name
-}
-
-// StopSensors returns the tags of the supervised conditions while the stop is confirmed, and otherwise nil. These tags need their own
-// alarms, because a confirmed stop raises no alarm if a sensor fails later.
-func (o *Outputs) StopSensors() []runtimeapi.TagKey {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.stop.state.Phase() != stopstate.Confirmed {
-		return nil
-	}
-	var tags []runtimeapi.TagKey
-	for _, f := range o.current.checkSafeWhen(o.options.Conditions.Feedback(), o.now()).supervised {
-		tags = append(tags, f.Tag)
-	}
-	return tags
 }

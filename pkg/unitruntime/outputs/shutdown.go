@@ -2,15 +2,12 @@ package outputs
 
 import (
 	"context"
-	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
@@ -87,7 +84,7 @@ func (o *Outputs) mayEnd() bool {
 		return true
 	}
 	holdInEffect := m.holds() && m.stored
-	return holdInEffect && o.reportSafeState().AtGoal() && !m.serverAwaitsResult(o.now())
+	return holdInEffect && o.assessSafeState().AtGoal() && !m.serverAwaitsResult(o.now())
 }
 
 // serverAwaitsResult reports whether a server in contact has yet to store how the sequence of an active Unit has ended. The next runtime
@@ -122,33 +119,4 @@ func (m *mode) stepsEndBefore(deadline, now time.Time) bool {
 		return false
 	}
 	return times.Later(stepEnd, now).Add(m.durationOf(e.steps[e.Step:]...)).Before(deadline)
-}
-
-// splitAtShutdown keeps an unresponsive device from delaying the stop commands of the others beyond runtimeapi.StopLimit. The caller is
-// about to send the Command of steps[0]. If that limit passes before it calls end, each other due device gets its remaining commands in a
-// goroutine of running, and end returns true.
-func (o *Outputs) splitAtShutdown(
-	ctx context.Context, m *mode, r repetition, steps []v1alpha1.Step, due map[string]bool, running *sync.WaitGroup,
-) (end func() (split bool)) {
-	current := permit.CommandOf(m.config, steps[0]).IOModule
-	others := slices.DeleteFunc(slices.Collect(maps.Keys(due)), func(module string) bool { return module == current })
-	started := make(chan struct{})
-	prevent := context.AfterFunc(o.waits, func() {
-		defer close(started)
-		for _, module := range others {
-			part := r
-			part.steps = steps
-			part.modules = map[string]bool{module: true}
-			// The waits are over, so no part runs on.
-			part.firstRun = false
-			running.Go(func() { o.sendStopCommands(ctx, m, part) })
-		}
-	})
-	return func() bool {
-		if prevent() {
-			return false
-		}
-		<-started
-		return true
-	}
 }

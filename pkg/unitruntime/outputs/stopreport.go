@@ -6,6 +6,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
@@ -18,7 +19,7 @@ import (
 // This file describes a stop for the Unit's status. All callers hold the lock.
 
 // updateReport completes what the reported state shows of the stop.
-func (s *stop) updateReport(m *mode, check stopCheck, now time.Time) {
+func (s *unitStop) updateReport(m *mode, check stopCheck, now time.Time) {
 	// Call followPauses before watchdogMayRestart, because followPauses records that a paused watchdog has resumed.
 	s.report = runtimeapi.Stop{State: s.state.Stored(), Safe: s.inputs.Safe(), Paused: s.followPauses(m, now)}
 	if s.inputs.Motion == stopstate.MotionSeen && s.state.MovedAgain() {
@@ -48,7 +49,7 @@ func (s *stop) updateReport(m *mode, check stopCheck, now time.Time) {
 // hasOnlySafeValues reports whether the safe state consists only of safe values: the Unit has no safeWhen, no stop commands, no open pulse
 // and no unverified equipment.
 func (m *mode) hasOnlySafeValues(check stopCheck) bool {
-	if len(m.config.Logic.SafeWhen) > 0 || len(m.commandedModules(m.goal)) > 0 {
+	if len(m.config.Logic.SafeWhen) > 0 || len(m.commandedDevices(m.goal)) > 0 {
 		return false
 	}
 	return len(check.pulses) == 0 && len(m.unverified(check)) == 0
@@ -59,7 +60,7 @@ func (m *mode) hasOnlySafeValues(check stopCheck) bool {
 func (m *mode) unverified(check stopCheck) []string {
 	var messages []string
 	for _, w := range m.sortedWriters {
-		if w.service.state == schedule.AwaitingStop {
+		if w.stop.State() == schedule.AwaitingStop {
 			messages = append(messages, w.module+" has a pending stop")
 		}
 	}
@@ -70,25 +71,24 @@ func (m *mode) unverified(check stopCheck) []string {
 }
 
 // describeEquipment returns the state of the equipment for the Unit's status. The first case that applies decides.
-func (s *stop) describeEquipment(m *mode, check stopCheck) *runtimeapi.Equipment {
+func (s *unitStop) describeEquipment(m *mode, check stopCheck) *runtimeapi.Equipment {
 	a := s.attempt
 	// all also covers the sensors of devices that are out of service or belong to another Unit. If only these are false, the equipment is
 	// Pending while it may still stop, and Unsupervised afterwards.
 	all := summarize(check.trusted)
 	unverified := m.unverified(check)
-	hasTime := !check.attemptExpired && !a.lateTakeover
-	mayStillStop := hasTime && len(m.skipped) == 0
+	mayStillStop := a.HasTime() && len(m.skipped) == 0
 	awaited := mayStillStop && !all.met
 	switch {
-	case a.notSafe && s.state.Phase() == stopstate.Confirmed:
+	case a.NotSafe() && s.state.Phase() == stopstate.Confirmed:
 		// A reading of a movement would have ended the confirmation. So values or responses are only missing.
 		return equipment(runtimeapi.EquipmentUnobserved, append(check.failures, check.messages...))
-	case a.notSafe && check.fails():
+	case a.NotSafe() && check.fails():
 		return equipment(runtimeapi.EquipmentNotSafe, append(check.failures, check.messages...))
-	case a.notSafe:
+	case a.NotSafe():
 		// The fault has gone, but a command is still being sent, or the readings are older than the last command.
 		return equipment(runtimeapi.EquipmentNotSafe, []string{"the fault has gone, but the stop is not confirmed yet"})
-	case !a.showsStandstill(), awaited:
+	case !a.ShowsStandstill(), awaited:
 		return equipment(runtimeapi.EquipmentPending, all.messages)
 	case !all.met, len(unverified) > 0:
 		// The supervised equipment is at standstill, but nothing proves that for the rest.
@@ -119,7 +119,7 @@ func (o *Outputs) addUnsafeTags(reported *runtimeapi.ReportedState) {
 	}
 	for _, w := range m.sortedWriters {
 		for p, c := range schedule.CompareAll(w.points, w.catchUp()) {
-			if !c.Safe && !w.outOfService() {
+			if !c.Safe && w.stop.TakesPart() {
 				unknown := c.State == safevalue.Unreachable || p.Hold.ReadFailures >= delivery.FailureThreshold
 				// The evidence outlasts a repeated command, after which the Output is pending for a moment.
 				add(p.Tag.Path(), unknown, c.State == safevalue.Differs || p.Evidence.Contradiction != nil)
@@ -128,33 +128,38 @@ func (o *Outputs) addUnsafeTags(reported *runtimeapi.ReportedState) {
 	}
 }
 
-// refusal describes the first write that a device refuses although its equipment needs it to stop, with the device's reason. It returns ""
-// if there is none.
-func (w *writer) refusal() string {
-	if isLost(w.device) || w.service.state == schedule.Released {
-		return ""
-	}
-	refuses := func(d *delivery.Tracker) bool { return d.Failure.Refusal && d.Undeliverable(assumeConnected) }
-	if a := w.stop.attempt; a != nil && !a.hasStopped(w.module) && refuses(a.deliveries[w.module]) {
-		return "its stop command: " + a.deliveries[w.module].Failure.Message
-	}
-	if pending := w.service.stop; pending != nil && refuses(&pending.Commands) {
-		return "its stop command: " + pending.Commands.Failure.Message
-	}
-	goals := w.goals()
-	for _, p := range w.points {
-		lacksSafeValue := goals.Enforces(p) && p.Hold.Response != delivery.Accepted && p.Hold.Readback != safevalue.SafeValue
-		switch {
-		case p.Pulse != nil && refuses(&p.Pulse.Tracker):
-			return "to end the pulse of " + p.Tag.Path() + ": " + p.Pulse.Failure.Message
-		case lacksSafeValue && p.Hold.Failure.Refusal:
-			return "the safe value of " + p.Tag.Path() + ": " + p.Hold.Failure.Message
-		}
-	}
-	return ""
-}
-
 func equipment(state runtimeapi.EquipmentState, messages []string) *runtimeapi.Equipment {
 	const maxMessages = 4
 	return &runtimeapi.Equipment{State: state, Message: shortlist.Join(messages, maxMessages)}
+}
+
+// stopIsLate reports whether the equipment may have missed its stop: the stop fails, or the time to stop is over. The counter of the batch
+// uses this to tell an overrun from the normal flow while a valve closes. The caller holds the lock.
+func (o *Outputs) stopIsLate() bool {
+	// After the time to stop, count any further flow as a leak, even if no sensor of safeWhen shows it.
+	return o.stopFails() || o.current.goal == v1alpha1.SequenceHold && o.stop.isOverdue(&o.current, o.now())
+}
+
+// stopFails reports whether a write of the stop has failed, or a device does not respond to it as it should. The caller holds the lock.
+func (o *Outputs) stopFails() bool {
+	if !o.current.goal.EndsWithSafeValues() {
+		return false
+	}
+	if e := o.current.execution; e != nil && e.failedWrite != nil {
+		return true
+	}
+	// The watchdogs pause if the stop is overdue or has failed.
+	stopFails := o.stop.attempt.NotSafe() || o.stop.state.PausesWatchdogs()
+	return stopFails || slices.ContainsFunc(o.current.sortedWriters, (*writer).missesStop)
+}
+
+// missesStop reports whether the device cannot be reached, or does not take a write that makes it safe: the safe value of an Output, or
+// the end of a pulse. A device that is out of service (released) gets no stop, and so misses none.
+func (w *writer) missesStop() bool {
+	if w.device == nil || w.stop.State() == schedule.Released {
+		return false
+	}
+	unreachable := w.device.State().Failing || haltedOrReplaced(w.device)
+	lacksStop := func(p *schedule.Point) bool { return p.Hold.MissedResponses > 0 || p.ResistsStop() }
+	return unreachable || slices.ContainsFunc(w.points, lacksStop)
 }

@@ -55,8 +55,7 @@ func (w *writer) feed(ctx context.Context, m *mode, p *schedule.Point) {
 		r.value = schedule.NextValue(p.Tag.Channel.DataType, p.Watchdog.Count)
 		// A watchdog normally has the second highest priority on the line (Condition). Give it the highest (Hold) while stop steps run,
 		// because their reads have that priority and would crowd it out. They run before the stop attempt begins, and in its repetitions.
-		stepsRun := w.stop.attempt == nil || w.stop.attempt.repetitions > 0
-		if m.goal.EndsWithSafeValues() && stepsRun {
+		if m.goal.EndsWithSafeValues() && !w.unit.stopStatus().stepsEnded {
 			ctx = driver.With(ctx, driver.Options{Hold: true})
 		}
 	})
@@ -86,14 +85,8 @@ func (w *writer) endPulse(ctx context.Context, m *mode, p *schedule.Point) {
 		return
 	}
 	// Make the stop commands due again if the pulse could start equipment: a start button that was still pressed may have undone them.
-	switch {
-	case p.Pulse.StartedIn == nil:
-		// The pulse could not start equipment.
-	case w.service.state == schedule.AwaitingStop:
-		// The device has a stop that is separate from the Unit's.
-		w.service.stop.Commands.RecordUndone()
-	case w.stop.attempt != nil:
-		w.stop.attempt.markPending(w.module)
+	if p.Pulse.StartedIn != nil {
+		w.stop.RecordUndone()
 	}
 	p.Pulse = nil
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 )
 
 // This file describes the Unit to the rest of the runtime, such as its alarms.
@@ -97,7 +98,7 @@ func (o *Outputs) UnitStatus() UnitStatus {
 		s.Cause = cmp.Or(s.Cause, m.Decision.Causes[0])
 	}
 	if isa88.Holds(s.State) {
-		s.SafeState = string(o.reportSafeState().SafeState())
+		s.SafeState = string(o.assessSafeState().SafeState())
 	}
 	return s
 }
@@ -107,4 +108,19 @@ func (o *Outputs) RecentlyMoved() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.stop.report.RecentlyMoved
+}
+
+// StopSensors returns the tags of the supervised conditions while the stop is confirmed, and otherwise nil. These tags need their own
+// alarms, because a confirmed stop raises no alarm if a sensor fails later.
+func (o *Outputs) StopSensors() []runtimeapi.TagKey {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.stop.state.Phase() != stopstate.Confirmed {
+		return nil
+	}
+	var tags []runtimeapi.TagKey
+	for _, f := range o.current.checkSafeWhen(o.options.Conditions.Feedback(), o.now()).supervised {
+		tags = append(tags, f.Tag)
+	}
+	return tags
 }

@@ -7,11 +7,8 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // This file executes the steps that wait, either for a fixed time or until a condition is true. forHold is true in a sequence that ends a
@@ -29,7 +26,7 @@ const (
 func (o *Outputs) waitStep(ctx context.Context, step *v1alpha1.Step, forHold bool) error {
 	switch {
 	case step.Wait != nil:
-		notify.Wait(ctx, o.options.Clock, step.Wait.Duration, nil)
+		wakeup.Wait(ctx, o.options.Clock, step.Wait.Duration, nil)
 		return nil
 	case step.Until != nil && step.Until.Timeout != nil:
 		return o.untilStep(ctx, step.Until, forHold)
@@ -57,7 +54,7 @@ func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, forHo
 			pause = min(pause, end.Sub(o.now()))
 		}
 		// inTime is false after the timeout or a cancellation. A condition that is met at the same moment still counts.
-		inTime := notify.Wait(ctx, o.options.Clock, pause, condition.Ended())
+		inTime := wakeup.Wait(ctx, o.options.Clock, pause, condition.Ended())
 		select {
 		case <-condition.Ended():
 			return condition.Err()
@@ -80,26 +77,4 @@ func (o *Outputs) readAll(ctx context.Context, keys []runtimeapi.TagKey, forHold
 		})
 	}
 	reads.Wait()
-}
-
-// readNow reads tags on the first path that works, and reports whether any did. It returns no values, because the store delivers the
-// readings to the conditions and the writers. It does not read from replaced hardware, or through a driver that hangs (Stalled).
-func readNow(ctx context.Context, d *values.Device, tags []*config.Tag, forHold bool) bool {
-	if forHold {
-		ctx = driver.With(ctx, driver.Options{Hold: true})
-	}
-	read := func(path driver.Device) error { return d.ReadNow(ctx, path, tags) }
-	for _, r := range routesOf(d, forHold) {
-		if d.Replaced() != nil || ctx.Err() != nil {
-			return false
-		}
-		if r == otherRoute && d.OnOtherPath(read) == nil {
-			return true
-		}
-		usable := r == usualRoute && !d.Stalled()
-		if usable && read(d.Driver) == nil {
-			return true
-		}
-	}
-	return false
 }

@@ -22,14 +22,14 @@ const minPause = 2 * time.Second
 
 // followPauses tracks for each device since when its watchdog is paused, and begins a probation when a pause ends. It reports whether any
 // watchdog is paused in a way that a user could end with CLEAR.
-func (s *stop) followPauses(m *mode, now time.Time) (paused bool) {
+func (s *unitStop) followPauses(m *mode, now time.Time) (paused bool) {
 	stops := m.goal.EndsWithSafeValues() && m.Operates()
 	for _, w := range m.sortedWriters {
 		if !stops || !w.hasWatchdog() {
 			w.pausedSince = time.Time{}
 			continue
 		}
-		if needsClear := w.followPause(now); needsClear {
+		if needsClear := s.followPause(w, now); needsClear {
 			paused = true
 		}
 	}
@@ -38,7 +38,7 @@ func (s *stop) followPauses(m *mode, now time.Time) (paused bool) {
 }
 
 // followPause updates pausedSince for one device with a watchdog. It reports whether the device has a pause that CLEAR could end.
-func (w *writer) followPause(now time.Time) (needsClear bool) {
+func (s *unitStop) followPause(w *writer, now time.Time) (needsClear bool) {
 	since := cmp.Or(w.pausedSince, now)
 	pausedLong := now.Sub(since) >= minPause
 	switch c := w.writeInputs(); {
@@ -60,7 +60,7 @@ func (w *writer) followPause(now time.Time) (needsClear bool) {
 		// The watchdog gets its values.
 		w.pausedSince = time.Time{}
 		if pausedLong {
-			w.stop.state.BeginProbation(now, w.current.config.Logic.TimeToStop())
+			s.state.BeginProbation(now, w.current.config.Logic.TimeToStop())
 		}
 		return false
 	}
@@ -68,7 +68,7 @@ func (w *writer) followPause(now time.Time) (needsClear bool) {
 
 // watchdogMayRestart reports whether the readings are too early to show what the equipment does after a pause of its watchdog.
 // If only the expired watchdog has stopped the equipment, the next value starts it again.
-func (s *stop) watchdogMayRestart(m *mode, check stopCheck, now time.Time) bool {
+func (s *unitStop) watchdogMayRestart(m *mode, check stopCheck, now time.Time) bool {
 	probationEnd := s.state.ProbationEnd()
 	if !now.Before(probationEnd) || !slices.ContainsFunc(m.sortedWriters, (*writer).hasWatchdog) {
 		return false
@@ -77,7 +77,7 @@ func (s *stop) watchdogMayRestart(m *mode, check stopCheck, now time.Time) bool 
 	fedAt := probationEnd.Add(-m.config.Logic.TimeToStop())
 	visibleAt := fedAt.Add(delivery.SettleDelay)
 	for w, p := range m.points() {
-		showsStop := p.Hold.Readback == safevalue.SafeValue && !w.outOfService()
+		showsStop := p.Hold.Readback == safevalue.SafeValue && w.stop.TakesPart()
 		if showsStop && p.Hold.ReadAt.Before(visibleAt) {
 			return true
 		}

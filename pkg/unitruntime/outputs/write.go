@@ -8,12 +8,12 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/permit"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // This file takes one write to the driver. The Unit may be held while "pump on" still waits for its turn, and that write must then not be
@@ -24,37 +24,6 @@ import (
 
 // noChannels is the number of channels that a write reads. The time limit of a driver's call grows with that number.
 const noChannels = 0
-
-// Kinds of writes. The kind decides which rules apply to a write, and is a label of the metrics.
-const (
-	kindUser     = "user"
-	kindStep     = "step"
-	kindHold     = "hold"
-	kindRefresh  = "refresh"
-	kindWatchdog = "watchdog"
-	kindPulse    = "pulse"
-)
-
-// request is one write.
-type request struct {
-	kind string
-	tag  *config.Tag
-	// value is in engineering units.
-	value string
-	// epoch is the period in which the write is allowed.
-	epoch *epoch
-	// needsLease is true if the write can start equipment.
-	needsLease bool
-	// forHold is true if the write helps to stop equipment. It has priority on a shared line, and may use either path.
-	forHold bool
-
-	// enqueue sets these fields: ctx is the requester's context, at is when the request was queued, and done receives the result.
-	ctx  context.Context
-	at   time.Time
-	done chan delivery.Result
-	// sentAt is when the write was given to a driver, or zero.
-	sentAt time.Time
-}
 
 // write sends a request. It tries another path only if the value has certainly not been sent.
 func (w *writer) write(ctx context.Context, r *request) (result delivery.Result) {
@@ -172,7 +141,7 @@ func (w *writer) recordSent(d *values.Device, p *schedule.Point, r *request, res
 	// Remember what the run may have started, in case a user takes the device out of service.
 	mayHaveArrived := result.Response == delivery.Accepted || result.Uncertain()
 	if r.needsLease && mayHaveArrived {
-		w.service.recordValue(p, permit.Stops(w.current.config, r.tag, r.value), result.Uncertain())
+		w.stop.RecordValue(p.Tag, permit.Stops(w.current.config, r.tag, r.value) && !result.Uncertain())
 	}
 	// After an edit during the write, the value went to the tag's previous address. If the tag is refreshed but never read back,
 	// give up the value, because a refresh at the new address could start equipment.
@@ -192,12 +161,14 @@ func (w *writer) recordSent(d *values.Device, p *schedule.Point, r *request, res
 
 // whileLeased returns a context that also ends when the lease expires. So a write that waits in the driver for its line or connection is
 // not sent after another runtime may have taken over. The loop checks again after each wait, because the server renews the lease.
-func (o *Outputs) whileLeased(ctx context.Context) (context.Context, context.CancelFunc) {
+func (w *writer) whileLeased(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		defer cancel()
 		for {
-			if left := o.mode().LeaseLeft(o.now()); left == 0 || !notify.Wait(ctx, o.options.Clock, left, nil) {
+			var left time.Duration
+			w.locked(func() { left = w.current.LeaseLeft(w.now()) })
+			if left == 0 || !wakeup.Wait(ctx, w.options.Clock, left, nil) {
 				return
 			}
 		}
@@ -205,12 +176,34 @@ func (o *Outputs) whileLeased(ctx context.Context) (context.Context, context.Can
 	return ctx, cancel
 }
 
-// drained reports whether drivers have no writes of an epoch that has ended. The caller holds the lock.
-func (m *mode) drained() bool {
-	for _, w := range m.writers {
-		if w.sending != nil && w.sending.epoch.ended() {
-			return false
-		}
+// recordSafeValue records a safe value that a device has accepted or refused. The log merges the refusals of one device, and keeps the
+// first message.
+func (w *writer) recordSafeValue(r *request, result delivery.Result) {
+	event := runtimeapi.Event{
+		Type: v1alpha1.RecordStop, Action: v1alpha1.ActionSafeValues, At: r.sentAt,
+		Changes: []v1alpha1.RecordChange{{Field: r.tag.Path(), To: r.value}},
 	}
-	return true
+	if err := result.StepError(); err != nil {
+		event.Subject = r.tag.IOModule
+		event.Outcome = "Failed"
+		event.Message = r.tag.Path() + ": " + err.Error()
+	}
+	w.recordEvent(event)
+}
+
+// serviceForbids reports whether a write must not reach the device.
+// Writes that can start equipment (needsLease) end as soon as a user takes the device out of service. A device that has a pending stop gets
+// its safe values, but no steps except those of that stop. A released device gets neither steps nor safe values.
+func (w *writer) serviceForbids(r *request) bool {
+	switch {
+	case r.needsLease:
+		return w.outOfService() || !w.stop.TakesPart()
+	case r.kind == kindStep && w.stop.State() == schedule.AwaitingStop:
+		// The steps of the pending stop are recognized by their own epoch.
+		return r.epoch != w.pendingEpoch
+	case r.kind == kindStep, r.kind == kindHold:
+		return w.stop.State() == schedule.Released
+	default:
+		return false
+	}
 }

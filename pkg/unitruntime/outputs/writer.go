@@ -2,6 +2,7 @@ package outputs
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"time"
 
@@ -9,22 +10,54 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/debt"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/safevalue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stop"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/stopstate"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
-	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // A write of a run, such as "pump on", must never arrive after the "pump off" that ends the run. And an unresponsive device must not delay
-// the others. So each device has one writer, which sends one write at a time. This file has the writer's loop, and keeps the writer's
-// knowledge up to date after reconnects.
+// the others. So each device has one writer, which sends one write at a time. This file has its state.
+
+// Kinds of writes. The kind decides which rules apply to a write, and is a label of the metrics.
+const (
+	kindUser     = "user"
+	kindStep     = "step"
+	kindHold     = "hold"
+	kindRefresh  = "refresh"
+	kindWatchdog = "watchdog"
+	kindPulse    = "pulse"
+)
+
+// request is one write.
+type request struct {
+	kind string
+	tag  *config.Tag
+	// value is in engineering units.
+	value string
+	// epoch is the period in which the write is allowed.
+	epoch *epoch
+	// needsLease is true if the write can start equipment.
+	needsLease bool
+	// forHold is true if the write helps to stop equipment. It has priority on a shared line, and may use either path.
+	forHold bool
+
+	// enqueue sets these fields: ctx is the requester's context, at is when the request was queued, and done receives the result.
+	ctx  context.Context
+	at   time.Time
+	done chan delivery.Result
+	// sentAt is when the write was given to a driver, or zero.
+	sentAt time.Time
+}
 
 // writer does all writes to one device, in its own goroutine. apply gives it a config, and start starts the goroutine. If an edit replaces
 // the connection, the sequence is finish, apply and start, so the writer keeps its history. At shutdown, it is finish and close.
 type writer struct {
-	*Outputs
+	*environment
+	// current is the mode in effect. The writer only reads it, with the lock held.
+	current *mode
+	unit    supervisor
 	// module is the name of the IOModule.
 	module string
 	// woken notifies the goroutine of a request.
@@ -49,10 +82,29 @@ type writer struct {
 	// commandedAt is the end of the last write of a Command tag. The device needs a moment to show its effect.
 	commandedAt time.Time
 	hold        deviceHold
-	// service is whether a user has taken the device out of service, and whether the device must still be stopped.
-	service service
+	// stop is whether the device is in service, and whether it must still be stopped.
+	stop *stop.Device
+	// pendingEpoch is the lifetime of the writes of a pending stop, or nil. A change of the Unit's state does not cancel them.
+	pendingEpoch *epoch
 	// pausedSince is since when the device's watchdogs have got no values during a stop. It is zero if there is no such pause.
 	pausedSince time.Time
+}
+
+// supervisor is what a writer needs from the stop of its Unit. The caller holds the lock.
+type supervisor interface {
+	stopStatus() stopStatus
+	// recordReadback records until when the Unit waits for an Output to show its safe value.
+	recordReadback(output runtimeapi.TagKey, end time.Time)
+	assessStop(now time.Time)
+}
+
+// stopStatus is how far the stop of the Unit has come.
+type stopStatus struct {
+	phase stopstate.Phase
+	// deadline is the end of the time to stop, or zero. trialEnd is the end of the time for which CLEAR resumes the watchdogs.
+	deadline, trialEnd time.Time
+	// stepsEnded is true if the stop sequence has ended, and is not being repeated.
+	stepsEnded bool
 }
 
 // deviceHold is the state of one device during one stop attempt.
@@ -66,172 +118,10 @@ type deviceHold struct {
 	generation int
 }
 
-// start starts the goroutine, unless it runs or has no device.
-func (w *writer) start() {
-	if w.end != nil || w.device == nil {
-		return
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan struct{})
-	w.lifetime = ctx
-	w.end = func() {
-		cancel()
-		<-ended
-	}
-	go func() {
-		defer close(ended)
-		w.run(ctx)
-	}()
-}
-
-// finish ends the goroutine.
-func (w *writer) finish() {
-	if w.end != nil {
-		w.end()
-		w.end = nil
-	}
-}
-
 // close records that the device is closed. The caller holds the lock.
 func (w *writer) close() {
 	w.device = nil
 	w.unusable = driver.ConfigurationError("the runtime has closed the device")
-}
-
-// run does the tasks and the work for safe values as they become due, until ctx ends.
-func (w *writer) run(ctx context.Context) {
-	changed, unsubscribe := w.modes.Subscribe()
-	defer unsubscribe()
-	didTask := false
-	for ctx.Err() == nil {
-		didTask = w.takeTurn(ctx, didTask)
-		if didTask {
-			continue
-		}
-		// Sleep, so that the device has time to show the values, and other devices can use the line.
-		timer := w.options.Clock.NewTimer(w.sleepDuration())
-		select {
-		case <-ctx.Done():
-		case <-changed:
-		case <-w.woken:
-		case <-timer.C():
-		}
-		timer.Stop()
-	}
-}
-
-// takeTurn does one task, or the work for safe values, or nothing if neither is due. afterTask is true if the previous turn was a task.
-func (w *writer) takeTurn(ctx context.Context, afterTask bool) (didTask bool) {
-	m, next, work := w.dueNow()
-	// Cancel the write if the Unit's activity changes meanwhile, for example from running to holding.
-	ctx, cancel := m.bind(ctx)
-	defer cancel()
-	if next.GoesBefore(work, afterTask) {
-		w.do(ctx, m, next)
-		return true
-	}
-	if work != nil {
-		w.enforce(ctx, m)
-	}
-	return false
-}
-
-// dueNow returns a copy of the mode and what is due now. The task has schedule.NoAction if no task is due. work is nil if no work for safe
-// values is due, or while the mode is still being saved to the state file.
-func (w *writer) dueNow() (m *mode, next task, work *schedule.HoldWork) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	m = new(w.current)
-	c := w.catchUp()
-	if m.stored {
-		work = w.nextHoldWork(c)
-	}
-	if earliest := w.nextTask(c); !earliest.At.After(c.Now) {
-		next = earliest
-	}
-	if next.Action == schedule.FeedWatchdog && !w.pausedSince.IsZero() {
-		// The watchdog is about to resume after a pause, which may restart the equipment. assessStop notices the end of the pause, and from
-		// then on treats a restart as a failed stop. So it must run before the write.
-		w.assessStop(c.Now)
-	}
-	return m, next, work
-}
-
-// nextHoldWork returns the work for safe values that is due now, or nil. The caller holds the lock.
-func (w *writer) nextHoldWork(c schedule.Inputs) *schedule.HoldWork {
-	if !c.EnforcesAny() || w.outputs == 0 {
-		return nil
-	}
-	work := schedule.DueHoldWork(w.points, c)
-	if !w.hold.paths.due(w.device, c.Now, work) {
-		return nil
-	}
-	if w.hold.paths.failures != 0 {
-		// The first safe values lose their priority after a failed attempt, so that their retries do not block all tasks.
-		work.First = false
-	}
-	return &work
-}
-
-// sleepDuration returns how long the goroutine may sleep: until the next task, but at most one tick if it has safe values, refreshes,
-// watchdogs or an open pulse. These writes can become due through a reading or a reconnect, which do not wake the goroutine.
-func (w *writer) sleepDuration() time.Duration {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	c := w.catchUp()
-	next := w.nextTask(c)
-	timed := func(p *schedule.Point) bool {
-		periodic := p.Tag.RefreshPeriod > 0 || p.Tag.Role == v1alpha1.TagRoleWatchdog
-		return periodic || p.Pulse != nil
-	}
-	limit := idleWait
-	if c.EnforcesAny() && c.Link != schedule.LinkDown && !w.onlyPolls(c) {
-		// Retries, refreshes and extra reads count whole ticks from their last attempt.
-		limit = tick
-	} else if c.EnforcesAny() || slices.ContainsFunc(w.points, timed) {
-		// Wake at the same moment as the other loops, which saves CPU.
-		limit = wakeup.UntilTick(w.now(), tick)
-	}
-	if next.Action == schedule.NoAction {
-		return limit
-	}
-	return min(limit, max(next.At.Sub(w.now()), 0))
-}
-
-// onlyPolls reports whether the device needs only its regular polls, because they show all safe values. The caller holds the lock.
-func (w *writer) onlyPolls(c schedule.Inputs) bool {
-	needsMore := func(p *schedule.Point) bool {
-		confirmedByPolls := p.Tag.Period <= safevalue.ReadPeriod && p.Hold.IsSteady(c.Now)
-		return p.Pulse != nil || p.Tag.RefreshPeriod > 0 || (c.Enforces(p) && !confirmedByPolls)
-	}
-	pollsWork := w.hold.paths.failures == 0 && !w.device.State().Failing && !w.device.ProbeAway()
-	return pollsWork && !slices.ContainsFunc(w.points, needsMore)
-}
-
-// catchUp updates the points with what has happened to the device since the last call: a reconnect, a restart of its program, a hardware
-// replacement, or a gap in the refreshes. It returns the snapshot from which the next write is decided. The caller holds the lock.
-func (w *writer) catchUp() schedule.Inputs {
-	if d := w.device; d != nil {
-		// Write all safe values again, because a restarted program or replaced hardware may not have them.
-		if resumed := d.ResumedAt(); resumed.After(w.hold.resumed) || d.Replaced() != nil {
-			w.hold.resumed = resumed
-			w.forgetHold()
-		}
-		w.recordReconnect(d.RecoveredFrom())
-	}
-	c := w.writeInputs()
-	for _, p := range w.points {
-		if p.Pulse != nil {
-			recordRecovery(&p.Pulse.Tracker, w.device)
-		}
-		if c.Service == schedule.Released && p.Hold.Response == delivery.NotSent {
-			// The device is out of service, and gets no safe values, but the readings of its Outputs must still be recorded. p.Hold ignores
-			// all readings before the first write, so record the safe value as written.
-			p.Hold.RecordWrite(c.Now, delivery.Accepted, delivery.Problem{})
-		}
-		p.LoseIfInterrupted(&c)
-	}
-	return c
 }
 
 // pointOf returns the point of a tag, or nil if an edit has removed the tag or changed what it writes. The caller holds the lock.
@@ -242,21 +132,15 @@ func (w *writer) pointOf(t *config.Tag) *schedule.Point {
 	return nil
 }
 
-// beginHold begins a generation: all safe values and the ends of all open pulses are due again. The caller holds the lock.
+// beginHold begins a generation: the device owes its stop, and all safe values and the ends of all open pulses are due again. The caller
+// holds the lock.
 func (w *writer) beginHold() {
 	w.hold = deviceHold{resumed: w.hold.resumed, generation: w.hold.generation + 1}
 	w.forgetHold()
-	switch w.service.state {
-	case schedule.Released:
+	w.stop.Begin()
+	if w.stop.State() == schedule.Released {
 		// The device is out of service, and people may be working on it.
 		return
-	case schedule.AwaitingStop:
-		// The device has missed a stop. Its separate stop begins again too.
-		w.service.stop.Commands = delivery.Tracker{Pending: true, Needed: true}
-		w.service.stop.Probation = debt.Probation{}
-	case schedule.InService:
-		// If the device leaves service from now on, it must first be stopped.
-		w.service = service{debt: max(w.service.debt, debt.Stop)}
 	}
 	for _, p := range w.points {
 		if p.IsOutput() {
@@ -288,4 +172,68 @@ func (w *writer) recordReconnect(failedAt time.Time) {
 			p.Hold.RecordReconnect(failedAt, p.WriteOnce())
 		}
 	}
+}
+
+// outOfService reports whether a user has taken the device out of service. It may still take part in a stop.
+func (w *writer) outOfService() bool { return w.device != nil && w.device.OutOfService() }
+
+func (w *writer) sharesOutput() bool {
+	skipped := w.current.skipped
+	return len(skipped) > 0 && slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return skipped[p.Tag.TagKey] })
+}
+
+func (w *writer) hasOpenPulse() bool {
+	return slices.ContainsFunc(w.points, (*schedule.Point).HasOpenPulse)
+}
+
+func (w *writer) hasWatchdog() bool {
+	return slices.ContainsFunc(w.points, func(p *schedule.Point) bool { return p.Tag.Role == v1alpha1.TagRoleWatchdog })
+}
+
+// points yields each written tag with its writer.
+func (p *plan) points() iter.Seq2[*writer, *schedule.Point] {
+	return func(yield func(*writer, *schedule.Point) bool) {
+		for _, w := range p.sortedWriters {
+			for _, point := range w.points {
+				if !yield(w, point) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// drained reports whether drivers have no writes of an epoch that has ended. The caller holds the lock.
+func (m *mode) drained() bool {
+	for _, w := range m.writers {
+		if w.sending != nil && w.sending.epoch.ended() {
+			return false
+		}
+	}
+	return true
+}
+
+// takesPart reports whether a device takes part in runs and stops. A device that is only read has no writer and nothing to stop, so it
+// leaves service at once.
+func (p *plan) takesPart(module string) bool {
+	if w := p.writers[module]; w != nil {
+		return w.stop.TakesPart()
+	}
+	return p.devices[module] == nil || !p.devices[module].OutOfService()
+}
+
+// commandedDevices returns the devices in service that get the stop commands of a goal, except those that another Unit commands.
+func (m *mode) commandedDevices(goal v1alpha1.SequenceName) (devices []*stop.Device) {
+	steps := m.stopSteps(goal)
+	for i, step := range steps {
+		switch module := step.Module; {
+		case module == "" || steps.FirstCommand(module) != i || m.skipsCommands(module) || !m.takesPart(module):
+		case m.writers[module] != nil:
+			devices = append(devices, m.writers[module].stop)
+		default:
+			// The entry of the Command is invalid, so the device has no writer. The stop must still report the failure.
+			devices = append(devices, &stop.Device{Name: module})
+		}
+	}
+	return devices
 }

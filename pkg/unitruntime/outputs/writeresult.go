@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/delivery"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
@@ -18,6 +19,9 @@ var (
 	}
 	errNoLease = &driver.Error{
 		Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: the server has not renewed the runtime's lease"),
+	}
+	errOutOfService = &driver.Error{
+		Reason: runtimeapi.ReasonOutOfService, Err: errors.New("not sent: the device is out of service, or has a pending stop"),
 	}
 	errLocked = &driver.Error{
 		Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: an earlier write to the device is still running"),

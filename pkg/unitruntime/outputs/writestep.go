@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -80,36 +79,6 @@ func (o *Outputs) sendStep(
 	return m.writers[t.IOModule].submit(ctx, d, r)
 }
 
-// target returns a tag that steps and users may write, and its device.
-func (p *plan) target(key runtimeapi.TagKey) (*config.Tag, *values.Device, error) {
-	t, d, err := p.source(key)
-	switch {
-	case err != nil:
-		return nil, nil, err
-	case t.Role == v1alpha1.TagRoleWatchdog:
-		return nil, nil, errors.New("the tag is a watchdog, which only the runtime writes")
-	case !t.Writable():
-		return nil, nil, fmt.Errorf("the tag has access %s and no role: it must be an Output, a Setpoint or a Command", t.Access)
-	default:
-		return t, d, nil
-	}
-}
-
-// source returns a tag and its device.
-func (p *plan) source(key runtimeapi.TagKey) (*config.Tag, *values.Device, error) {
-	t := p.config.Tag(key)
-	switch {
-	case t == nil:
-		return nil, nil, errors.New("the Unit does not have this tag")
-	case t.Problem != "":
-		return nil, nil, errors.New(t.Problem)
-	case p.devices[t.IOModule] == nil:
-		return nil, nil, fmt.Errorf("IOModule %s cannot be used", t.IOModule)
-	default:
-		return t, p.devices[t.IOModule], nil
-	}
-}
-
 // awaitPulse waits until the writer has set a pulsed Command back. It returns a failure if the device refuses that write, leaves it
 // unanswered twice, or if the limit passes.
 func (w *writer) awaitPulse(ctx context.Context, t *config.Tag, limit time.Duration) delivery.Result {
@@ -121,7 +90,7 @@ func (w *writer) awaitPulse(ctx context.Context, t *config.Tag, limit time.Durat
 		if open {
 			failure = p.Pulse.Failure
 		}
-		return !open || p.Pulse.Undeliverable(assumeConnected)
+		return !open || p.Pulse.Undeliverable(false /* lost */)
 	})
 	if !open {
 		return delivery.Result{Response: delivery.Accepted}
@@ -139,4 +108,34 @@ func stopStepTimeout(d *values.Device, m *mode) time.Duration {
 		return 2 * driver.MinHoldTimeout
 	}
 	return 2 * d.HoldCallTime(noChannels)
+}
+
+// stepEvent completes the event of a step that has ended. For a write, event has the time at which it was sent.
+func (o *Outputs) stepEvent(
+	ctx context.Context, event runtimeapi.Event, step *v1alpha1.Step, uncertain bool, failure error,
+) runtimeapi.Event {
+	event.Message = o.mode().config.DescribeStep(step)
+	if step.Write != nil {
+		event.Subject = step.Write.Tag
+		event.Changes = []v1alpha1.RecordChange{{Field: step.Write.Tag, To: step.Write.Value}}
+	} else {
+		event.Until = o.now()
+	}
+	if step.Until != nil {
+		event.Subject = step.Until.Tag
+	}
+	// A wait step returns no error if it is interrupted, so only the context shows whether it has finished.
+	mayBeUnfinished := failure != nil || step.Wait != nil
+	switch {
+	case uncertain:
+		event.Outcome = "Uncertain"
+	case ctx.Err() != nil && mayBeUnfinished:
+		event.Outcome = "Interrupted"
+	case failure != nil:
+		event.Outcome = "Failed"
+		event.Message += ": " + failure.Error()
+	default:
+		event.Outcome = "Done"
+	}
+	return event
 }

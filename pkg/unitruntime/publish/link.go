@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtt"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -51,7 +51,7 @@ func (p *Publisher) startLink(t target, delay time.Duration) *link {
 	l.state.Store(connecting)
 	go func() {
 		defer close(l.ended)
-		if delay == 0 || notify.Wait(ctx, p.options.Clock, delay, nil) {
+		if delay == 0 || wakeup.Wait(ctx, p.options.Clock, delay, nil) {
 			l.run(ctx)
 		}
 	}()
@@ -89,7 +89,7 @@ func (l *link) run(ctx context.Context) {
 		// Double the pause up to takeoverPause. mayRetry cuts it to maxPause unless another runtime may have taken over.
 		pause = min(max(2*pause, firstPause), takeoverPause)
 		// Ask mayRetry every second (firstPause), because its response changes when the contact with the API server returns.
-		for failedAt := clock.Now(); notify.Wait(ctx, clock, firstPause, nil); {
+		for failedAt := clock.Now(); wakeup.Wait(ctx, clock, firstPause, nil); {
 			if mayRetry(failure.Reason, accepted, l.options.Unit().InContact, pause, clock.Since(failedAt)) {
 				break
 			}
@@ -138,7 +138,7 @@ func (l *link) connect(ctx context.Context, accepted *bool) error {
 	*accepted = true
 	// From now on, abort only flushTimeout after the end of ctx, so that the session can send its queue.
 	unregisterAbort = context.AfterFunc(ctx, func() {
-		notify.Wait(alive, l.options.Clock, flushTimeout, nil)
+		wakeup.Wait(alive, l.options.Clock, flushTimeout, nil)
 		abort()
 	})
 	defer unregisterAbort()

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/podapi/wire"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // watchUnit sends a reported state at once, after every change, and every heartbeat.
@@ -52,7 +52,7 @@ func (s *server) watchTags(w http.ResponseWriter, req *http.Request) {
 	}
 	send := wire.Sender(w)
 	for s.sendTags(req, selection, send) {
-		if !notify.Wait(req.Context(), s.Clock, eventInterval, nil) {
+		if !wakeup.Wait(req.Context(), s.Clock, eventInterval, nil) {
 			return
 		}
 	}
@@ -81,7 +81,7 @@ func (s *server) sendTags(req *http.Request, selection runtimeapi.TagSelection, 
 		}
 		// Only the last event of a pass through all tags has ObservedAt.
 		passEnded := !event.ObservedAt.IsZero()
-		if passEnded && !notify.Wait(req.Context(), s.Clock, eventInterval, nil) {
+		if passEnded && !wakeup.Wait(req.Context(), s.Clock, eventInterval, nil) {
 			return false
 		}
 	}

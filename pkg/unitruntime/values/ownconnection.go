@@ -7,7 +7,7 @@ import (
 	"net"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // A shared device has too few connections for all its clients, so runtimes normally use it through its probe. This file is the fallback
@@ -109,7 +109,7 @@ func (p *sharedPath) awaitRedial(ctx context.Context, kind callKind) bool {
 	p.mu.Lock()
 	pause := p.jitter(mean)
 	p.mu.Unlock()
-	return notify.Wait(ctx, p.device.options.Clock, pause, nil)
+	return wakeup.Wait(ctx, p.device.options.Clock, pause, nil)
 }
 
 // openOwn returns the driver for the direct connection.

@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // rangesPeriod is how often the runtime reads the ranges that a device reports. After a failure it waits for rangesRetry.
@@ -67,7 +67,7 @@ func (d *Device) followProperties(ctx context.Context) {
 			wait = rangesPeriod
 		}
 		withoutUnit = d.readUnits(ctx, withoutUnit)
-		if !notify.Wait(ctx, d.options.Clock, wait, woken) {
+		if !wakeup.Wait(ctx, d.options.Clock, wait, woken) {
 			return
 		}
 	}

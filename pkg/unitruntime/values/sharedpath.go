@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -244,5 +244,5 @@ func (d *Device) AwaitProbeWrite(ctx context.Context, path driver.Device) bool {
 		return true
 	}
 	left := d.probeWriteLeft(ctx)
-	return left <= 0 || notify.Wait(ctx, d.options.Clock, left, nil)
+	return left <= 0 || wakeup.Wait(ctx, d.options.Clock, left, nil)
 }

@@ -48,7 +48,7 @@ func mutants() []mutant {
 		rule:    `Awake/unreadable`,
 	}, {
 		name:    "an idle Unit writes safe values",
-		file:    "pkg/unitruntime/outputs/transition.go",
+		file:    "pkg/unitruntime/outputs/update.go",
 		correct: `m.enforced = m.holds() ||`,
 		faulty:  `m.enforced = m.holds() || desired.State == isa88.Idle ||`,
 		rule:    `Quiet/written`,
@@ -178,11 +178,11 @@ func mutants() []mutant {
 		rule:    `Recorded/twice`,
 	}, {
 		name:    "an uncertain stop command is recorded twice",
-		file:    "pkg/unitruntime/outputs/events.go",
-		correct: `{ o.options.Events.Add(event) }`,
+		file:    "pkg/unitruntime/outputs/environment.go",
+		correct: `{ e.options.Events.Add(event) }`,
 		faulty: `{
-			o.options.Events.Add(event)
-			if event.Action == v1alpha1.ActionCommand && event.Outcome == "Uncertain" { o.options.Events.Add(event) }
+			e.options.Events.Add(event)
+			if event.Action == "Command" && event.Outcome == "Uncertain" { e.options.Events.Add(event) }
 		}`,
 		rule: `Recorded/twice`,
 	}, {
@@ -206,14 +206,14 @@ func mutants() []mutant {
 		batches: "Batches",
 	}, {
 		name:    "a device that is out of service gets no pending stop",
-		file:    "pkg/unitruntime/outputs/debt/debt.go",
-		correct: `case d.Debt != None, d.OpenPulse:`,
+		file:    "pkg/unitruntime/outputs/stop/service.go",
+		correct: `case d.Owes(), s.OpenPulse:`,
 		faulty:  `case false:`,
 		rule:    `Service/(pending|fed)`,
 		batches: "Batches",
 	}, {
 		name:    "a takeover forgives a stop",
-		file:    "pkg/unitruntime/outputs/debt/debt.go",
+		file:    "pkg/unitruntime/outputs/stop/service.go",
 		correct: `case isa88.Holds(desired.State) && desired.Stop != v1alpha1.StopConfirmed:`,
 		faulty:  `case false:`,
 		rule:    `Owed/forgotten`,
@@ -225,15 +225,16 @@ func mutants() []mutant {
 		rule:    `Owed/(doubted|alarm)`,
 	}, {
 		name:    "an override forgives a stop",
-		file:    "pkg/unitruntime/outputs/debt/debt.go",
-		correct: `(d.Debt == Stop && d.Unreachable)`,
+		file:    "pkg/unitruntime/outputs/stop/service.go",
+		correct: `(d.debt == owesStop && s.Unreachable)`,
 		faulty:  `false`,
 		rule:    `Owed/(forgotten|running)`,
 	}, {
 		name:    "a refused watchdog resumes before the stop command",
-		file:    "pkg/unitruntime/outputs/debt/debt.go",
-		correct: `case d == Command, p.Refused && p.Starved:`,
-		faulty:  `case p.Refused && p.Starved: return None; case d == Command:`,
+		file:    "pkg/unitruntime/outputs/stop/debt.go",
+		correct: `d.debt = owesCommand
+		d.commands.Needed = true`,
+		faulty:  `d.debt = owesNothing`,
 		rule:    `Owed/(started|running)`,
 	}, {
 		name:    "the advice knows no manual run",

@@ -42,12 +42,7 @@ func (b *Broadcaster) Notify() {
 	}
 }
 
-// Wait waits for a duration or a change, and returns false if ctx has ended. changed may be nil.
-func Wait(ctx context.Context, c clock.Clock, d time.Duration, changed <-chan struct{}) bool {
-	return wakeup.Wait(ctx, c, d, changed)
-}
-
-// Tick is Wait for periodic work. See wakeup.UntilTick.
+// Tick is wakeup.Wait for periodic work. See wakeup.UntilTick.
 func Tick(ctx context.Context, c clock.Clock, period time.Duration, changed <-chan struct{}) bool {
-	return Wait(ctx, c, wakeup.UntilTick(c.Now(), period), changed)
+	return wakeup.Wait(ctx, c, wakeup.UntilTick(c.Now(), period), changed)
 }

@@ -117,6 +117,9 @@ func (d *Tracker) Undeliverable(lost bool) bool {
 	return d.Refused() || d.MissedResponses >= FailureThreshold
 }
 
+// Refuses reports whether the device itself rejects the commands with an error, or repeatedly replies that it is busy.
+func (d *Tracker) Refuses() bool { return d.Failure.Refusal && d.Undeliverable(false /* lost */) }
+
 // RecordUndone makes the commands due again. They stay pending after an attempt that is already in progress.
 func (d *Tracker) RecordUndone() {
 	d.Pending = true

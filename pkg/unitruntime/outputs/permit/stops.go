@@ -33,3 +33,39 @@ func CommandOf(c *config.Config, step v1alpha1.Step) *config.Tag {
 	}
 	return nil
 }
+
+// Steps is a sequence in which each step knows the device that it commands.
+type Steps []Step
+
+// Step is a step with the IOModule of the Command that it writes. Module is "" for all other steps.
+type Step struct {
+	*v1alpha1.Step
+	Module string
+}
+
+// StepsOf adds the devices to a sequence.
+func StepsOf(c *config.Config, sequence []v1alpha1.Step) Steps {
+	steps := make(Steps, len(sequence))
+	for i := range sequence {
+		steps[i].Step = &sequence[i]
+		if t := CommandOf(c, sequence[i]); t != nil {
+			steps[i].Module = t.IOModule
+		}
+	}
+	return steps
+}
+
+// FirstCommand returns the index of the first step that commands a device, or -1.
+func (s Steps) FirstCommand(module string) int {
+	return slices.IndexFunc(s, func(step Step) bool { return step.Module == module })
+}
+
+// LastCommand returns the index of the last step that commands a device, or -1.
+func (s Steps) LastCommand(module string) int {
+	for i, step := range slices.Backward(s) {
+		if step.Module == module {
+			return i
+		}
+	}
+	return -1
+}

@@ -84,7 +84,7 @@ func (s *unitStop) collectInputs(m *mode, check stopCheck, now time.Time) stopst
 	sensorInvalid := slices.ContainsFunc(check.supervised, func(f conditions.Feedback) bool { return haltedOrReplaced(f.Device) })
 	faulty := sensorInvalid || slices.ContainsFunc(check.pulses, (*schedule.Pulse).Refused)
 	in.Invalidated = s.scopeGrew(m, check.bypassed) || faulty
-	// If no case applies, in.motion stays stopstate.MotionPending: the stop is still in progress.
+	// If no case applies, in.Motion stays stopstate.MotionPending: the stop is still in progress.
 	switch f := check.contradiction; {
 	case f != nil:
 		in.Motion = stopstate.MotionSeen
@@ -96,7 +96,7 @@ func (s *unitStop) collectInputs(m *mode, check stopCheck, now time.Time) stopst
 		in.Motion = stopstate.MotionEnded
 	}
 	in.AddOutputs(m.evaluateOutputs())
-	// delivered makes a movement count towards a failed stop. Clear it until the time to stop has begun, because the equipment may still
+	// Delivered makes a movement count towards a failed stop. Clear it until the time to stop has begun, because the equipment may still
 	// move during the waits of the stop sequence.
 	in.Contradiction.Delivered = in.Contradiction.Delivered && a.TimeHasBegun(now)
 	return in

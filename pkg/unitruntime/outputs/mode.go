@@ -91,6 +91,7 @@ type mode struct {
 	failedInRun []string
 }
 
+// holds reports whether the sequence that ends the run is over. isa88.Holds is already true during that sequence.
 func (m *mode) holds() bool { return m.activity == holding }
 
 func (m *mode) configured() bool { return m.config.Hash != "" }

@@ -106,7 +106,7 @@ func (o *Outputs) sendStopCommands(ctx context.Context, m *mode, r stop.Repetiti
 			o.waitInRepetition(ctx, m, r, due, func() { _ = o.waitStep(waits, step.Step, true /* forHold */) })
 			continue
 		}
-		if !due[step.Module] {
+		if !step.IsCommand || !due[step.Module] {
 			continue
 		}
 		endSplit := o.splitAtShutdown(ctx, m, r, steps[i:], due, &others)

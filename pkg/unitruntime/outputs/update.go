@@ -68,8 +68,8 @@ func (o *Outputs) saveState(s statefile.State) {
 // update calls change on the mode, and applies all consequences under the same lock. Each stage uses the results of the earlier ones:
 //  1. Begin or end a sequence, and pass the new state on to the event log and to the result of the run.
 //  2. Replace the epoch, and decide whether the safe values are enforced.
-//  3. Update the stop attempt, and what is expected of each device and tag. A runtime that has just become active also inherits the devices
-//     that are out of service, and the open pulses.
+//  3. Update the stop attempt, and what is expected of each device and tag. A runtime that has just become active first inherits the
+//     work of the previous one: see takeover.go.
 //  4. Evaluate whether the equipment has stopped.
 func (o *Outputs) update(change func(*mode)) {
 	defer o.options.Changes.Notify()
@@ -168,10 +168,14 @@ func (s *unitStop) followStopAttempt(t transition) {
 		m.beginHold()
 	case t.holdPlanChanged():
 		previous.Edit(m.commandedDevices(m.goal), t.now)
+	case t.reconfigured():
+		for _, w := range m.sortedWriters {
+			previous.Replace(w.stop)
+		}
 	}
 }
 
-// beginHold makes the safe values of all devices due.
+// beginHold makes each device in service owe its stop, and makes its safe values due.
 func (p *plan) beginHold() {
 	for _, w := range p.sortedWriters {
 		w.beginHold()

@@ -11,7 +11,7 @@ import (
 // What the runtime may write to a device depends on the runtime's role, the state of the Unit, and the health of the device. This file
 // condenses each of these into a small enumeration, and collects them in schedule.Inputs.
 
-// goals returns write inputs in which only phase and runOn are set. That is enough for enforces and EnforcesAny. The caller holds the
+// goals returns write inputs in which only Phase and RunOn are set. That is enough for Enforces and EnforcesAny. The caller holds the
 // lock.
 func (w *writer) goals() schedule.Inputs {
 	// A device that has a pending stop gets its safe values in every state of the Unit.

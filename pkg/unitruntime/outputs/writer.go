@@ -227,7 +227,9 @@ func (m *mode) commandedDevices(goal v1alpha1.SequenceName) (devices []*stop.Dev
 	steps := m.stopSteps(goal)
 	for i, step := range steps {
 		switch module := step.Module; {
-		case module == "" || steps.FirstCommand(module) != i || m.skipsCommands(module) || !m.takesPart(module):
+		case steps.FirstCommand(module) != i:
+			// The step writes no Command, or its device is already listed.
+		case m.skipsCommands(module), !m.takesPart(module):
 		case m.writers[module] != nil:
 			devices = append(devices, m.writers[module].stop)
 		default:

@@ -37,11 +37,15 @@ func CommandOf(c *config.Config, step v1alpha1.Step) *config.Tag {
 // Steps is a sequence in which each step knows the device that it commands.
 type Steps []Step
 
-// Step is a step with the IOModule of the Command that it writes. Module is "" for all other steps.
+// Step is a step with the IOModule of the Command that it writes, if IsCommand is true.
 type Step struct {
 	*v1alpha1.Step
-	Module string
+	IsCommand bool
+	Module    string
 }
+
+// Commands reports whether the step writes a Command of a device.
+func (s Step) Commands(module string) bool { return s.IsCommand && s.Module == module }
 
 // StepsOf adds the devices to a sequence.
 func StepsOf(c *config.Config, sequence []v1alpha1.Step) Steps {
@@ -49,6 +53,7 @@ func StepsOf(c *config.Config, sequence []v1alpha1.Step) Steps {
 	for i := range sequence {
 		steps[i].Step = &sequence[i]
 		if t := CommandOf(c, sequence[i]); t != nil {
+			steps[i].IsCommand = true
 			steps[i].Module = t.IOModule
 		}
 	}
@@ -57,13 +62,13 @@ func StepsOf(c *config.Config, sequence []v1alpha1.Step) Steps {
 
 // FirstCommand returns the index of the first step that commands a device, or -1.
 func (s Steps) FirstCommand(module string) int {
-	return slices.IndexFunc(s, func(step Step) bool { return step.Module == module })
+	return slices.IndexFunc(s, func(step Step) bool { return step.Commands(module) })
 }
 
 // LastCommand returns the index of the last step that commands a device, or -1.
 func (s Steps) LastCommand(module string) int {
 	for i, step := range slices.Backward(s) {
-		if step.Module == module {
+		if step.Commands(module) {
 			return i
 		}
 	}

@@ -36,7 +36,7 @@ type Attempt struct {
 	// lateTakeover is true if the Unit was already in a final state, such as Held, when this runtime took over. The equipment has then had
 	// its time to stop under the previous runtime. The flag is cleared by a repetition, or when the time begins again.
 	lateTakeover bool
-	// expired is true if the last check expected safeWhen to be true.
+	// expired is true if the equipment had no time left to stop at the last check.
 	expired bool
 	// wroteAt is the time of the last stop command, or at first the beginning of the attempt. Earlier readings cannot confirm the stop.
 	wroteAt time.Time
@@ -121,7 +121,7 @@ func (a *Attempt) recordSentCommands(s Sequence, now time.Time) {
 		switch {
 		case s.Executed.LastCommand(module) < done:
 			d.commands.Record(now, delivery.Result{Response: delivery.Accepted})
-		case s.FailedWrite != nil && s.Executed[done].Module == module:
+		case s.FailedWrite != nil && s.Executed[done].Commands(module):
 			// The failed step was a command of this device, so it counts as the device's first attempt.
 			d.commands.Record(now, *s.FailedWrite)
 		}
@@ -163,6 +163,13 @@ func (a *Attempt) Edit(devices []*Device, now time.Time) {
 	// If the edit has removed all stop commands, the time to stop has nothing left to wait for.
 	if len(devices) == 0 {
 		a.clockStart = cmp.Or(a.clockStart, now)
+	}
+}
+
+// Replace passes the results of a device's commands to a new record with the same name, as after the repair of an invalid Command.
+func (a *Attempt) Replace(d *Device) {
+	if known := a.devices[d.Name]; known != nil {
+		a.add(d, known.commands)
 	}
 }
 

@@ -17,9 +17,8 @@ func (a *Attempt) Due(check Check, confirmed bool) map[string]bool {
 	}
 	// A false condition that was read before the last command could take effect is no reason to repeat that command.
 	stale := check.Moves && check.MovedAt.Before(a.ReadAfter())
-	ofUnit := delivery.Inputs{
-		Now: check.Now, TimeToStop: check.TimeToStop, Safe: check.Met || confirmed, Unsafe: check.Uncertain && !stale || a.expired,
-	}
+	uncertain := check.Uncertain && !stale
+	ofUnit := delivery.Inputs{Now: check.Now, TimeToStop: check.TimeToStop, Safe: check.Met || confirmed, Unsafe: uncertain || a.expired}
 	due := map[string]bool{}
 	// refusing has the devices that wait for a retry after a refusal.
 	refusing := map[string]bool{}

@@ -7,7 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs/schedule"
 )
 
-// Begin records that a stop of the Unit begins, or begins again. From now on, the device owes it.
+// Begin makes a device in service owe the Unit's stop. It is called when the safe values become due, normally after the stop sequence.
 func (d *Device) Begin() {
 	switch d.state {
 	case schedule.InService:

@@ -4,7 +4,7 @@
 // sends the commands. If the device leaves that stop too early, it gets a pending stop, which is stored and delivered in each state of the
 // Unit. Read the files in this order:
 //   - device.go, debt.go, refusal.go: what a device owes, and what ends that.
-//   - service.go, pending.go: when it is released to the people who work there, and what a new runtime inherits.
+//   - service.go, pending.go: when it is released to the people who work there, and which state a new runtime inherits.
 //   - attempt.go, deadline.go, standstill.go: the time that the Unit has to stop, and whether it has.
 //   - commands.go, repetition.go: which stop commands are sent again.
 package stop
@@ -71,13 +71,13 @@ type probation struct {
 	fedSince, fedAt time.Time
 }
 
-// State returns who is in charge of the equipment at the device.
+// State returns whether the device is in service, has a pending stop, or is released.
 func (d *Device) State() schedule.ServiceState { return d.state }
 
 // TakesPart reports whether the device takes part in the Unit's runs and stops.
 func (d *Device) TakesPart() bool { return d.state == schedule.InService }
 
-// Owes reports whether the device has a debt to the Unit's stop.
+// Owes reports whether the device has a debt to the Unit's stop. A pending stop replaces that debt.
 func (d *Device) Owes() bool { return d.debt != owesNothing }
 
 // RecordValue records that a run has written a tag. switchesOff is true for a safe value that has certainly arrived.
@@ -100,7 +100,7 @@ func (d *Device) Started() bool { return len(d.started) > 0 }
 // EndRun forgets what the run has started.
 func (d *Device) EndRun() { d.started = nil }
 
-// RecordUndone makes the stop commands due again, because a start button may have undone them.
+// RecordUndone makes the stop commands due again, because a start button may have undone them. It has no effect outside a stop.
 func (d *Device) RecordUndone() { d.commands.RecordUndone() }
 
 // IgnoresStop reports whether the device does not respond to the Unit's stop commands, or must accept them before its watchdog is fed.

@@ -46,8 +46,8 @@ func (d *Device) Observe(o Observation) (shown bool) {
 	}
 	// Only a device that responds can become overdue. A device that is out of service need not respond.
 	// Equipment in service that rests without its watchdog is safe, whatever its device refuses.
-	starved := o.HasWatchdog && !o.OutOfService && o.Rests && o.HasSafeValues
-	if o.Responds && !starved && (failing || o.Resists) {
+	rests := o.HasWatchdog && !o.OutOfService && o.Rests && o.HasSafeValues
+	if o.Responds && !rests && (failing || o.Resists) {
 		s.failingSince = cmp.Or(s.failingSince, o.Now)
 	} else {
 		s.failingSince = time.Time{}

@@ -51,9 +51,9 @@ func TestPendingStopNeedsDeliveryAndEffect(t *testing.T) {
 			o.Now = now.Add(safeWithin)
 			d.Observe(o)
 			disobeys := o.Resists || (o.HasCommands && (o.Moves || row.failed))
-			starved := o.HasWatchdog && o.Rests && o.HasSafeValues && !o.OutOfService
+			rests := o.HasWatchdog && o.Rests && o.HasSafeValues && !o.OutOfService
 			entry, _ = d.Report()
-			require.Equal(t, o.Responds && disobeys && !starved, entry.PendingStop == v1alpha1.PendingStopOverdue, "%s: %+v", name, o)
+			require.Equal(t, o.Responds && disobeys && !rests, entry.PendingStop == v1alpha1.PendingStopOverdue, "%s: %+v", name, o)
 		})
 	}
 }

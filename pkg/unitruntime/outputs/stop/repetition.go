@@ -18,7 +18,7 @@ type Repetition struct {
 	Busy map[string]bool
 	// FirstRun is true if the sequence has not run before. Only then do long waits (a run-on, such as cooling) get their full time.
 	FirstRun bool
-	// Record takes the result of a device's commands. End ends the repetition. Both do nothing if their stop has ended meanwhile.
+	// Record takes the result of a device's commands. End ends the repetition. Neither changes a later stop.
 	Record func(module string, result delivery.Result, now time.Time)
 	End    func(now time.Time)
 }

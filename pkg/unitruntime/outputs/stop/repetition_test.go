@@ -15,7 +15,7 @@ import (
 func stopSteps() permit.Steps {
 	write := &v1alpha1.Step{Write: &v1alpha1.WriteStep{}}
 	wait := &v1alpha1.Step{Wait: &scalar.Duration{Duration: time.Second}}
-	return permit.Steps{{Step: write, Module: "pump"}, {Step: wait}, {Step: write, Module: "valve"}}
+	return permit.Steps{{Step: write, IsCommand: true, Module: "pump"}, {Step: wait}, {Step: write, IsCommand: true, Module: "valve"}}
 }
 
 // The attempts of a device share one tracker, so a late "accepted" must not count for a later stop.

@@ -83,7 +83,7 @@ func (d *Device) AwaitsCommand(s Situation) bool {
 	return d.state == schedule.AwaitingStop && d.commands.Needed && s.HasWatchdog && s.HasCommands
 }
 
-// Follow moves a device without a pending stop to deliver to the state that it must have now. a may be nil.
+// Follow moves the device to the state that it must have now. Do not call it while a pending stop goes on. a may be nil.
 func (d *Device) Follow(a *Attempt, s Situation, now time.Time) (changed bool) {
 	next := d.next(s)
 	switch next {
@@ -107,6 +107,7 @@ func (d *Device) Follow(a *Attempt, s Situation, now time.Time) (changed bool) {
 // next returns the state that the device must have now. The first case that applies decides.
 func (d *Device) next(s Situation) schedule.ServiceState {
 	undelivered := d.debt == owesCommand || (d.debt == owesStop && s.Unreachable)
+	startedByRun := s.Starting || d.Started()
 	switch {
 	case !s.OutOfService && s.InCharge && !s.Stopping && undelivered:
 		// A command with an override excuses the confirmation of a stop, and not its delivery.
@@ -116,7 +117,7 @@ func (d *Device) next(s Situation) schedule.ServiceState {
 	case !d.TakesPart(), !s.InCharge:
 		// The device is already released, or has just taken its pending stop. Or this runtime is not the one that must stop it.
 		return schedule.Released
-	case s.Stopping && !s.SequenceEnded, !s.Stopping && (s.Starting || d.Started()):
+	case s.Stopping && !s.SequenceEnded, !s.Stopping && startedByRun:
 		// Delay the user's request, so that the Unit's sequence stops all equipment in the declared order.
 		return schedule.InService
 	case s.SharesOutput:

@@ -77,15 +77,15 @@ func (a *Attempt) evaluateDeliveries(check Check) (failures []string) {
 		case mayMove:
 			const format = "%s does not respond, so its stop command may not have arrived (%s)"
 			failures = append(failures, fmt.Sprintf(format, module, c.Failure))
-		case c.Refused() && d.judgeRefusal(evidence{mayMove: mayMove}) == refusalHarmless:
+		case c.Refused() && d.judgeRefusal(evidence{mayMove: false}) == refusalHarmless:
 			c.Needed = false
 		}
 	}
 	return failures
 }
 
-// IgnoreMovement reports whether a false reading is from before a late takeover, since when the previous runtime may have stopped the
-// equipment. A new reading is then due at once, because the stop commands wait for it. a may be nil.
+// IgnoreMovement reports whether a false reading is from before a late takeover. The previous runtime may have stopped the equipment
+// meanwhile. A new reading is then due at once, because the stop commands wait for it. a may be nil.
 func (a *Attempt) IgnoreMovement(readAt time.Time) (ignored bool) {
 	if a == nil || !a.lateTakeover || !readAt.Before(a.wroteAt) {
 		return false

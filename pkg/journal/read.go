@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 // readTimeout also limits how long a reader can keep SQLite from reusing its write-ahead log.
@@ -19,12 +18,9 @@ const readTimeout = 20 * time.Second
 var ErrNewNamespace = errors.New("the namespace was created again")
 
 // List returns one page, or ErrExpired. Other errors mean that the database is not available.
-func (j *Journal) List(ctx context.Context, query Query) (page Page, err error) {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
-	err = panics.Catch(func() (err error) {
-		page, err = j.options.Store.List(ctx, j.resolve(query))
-		return err
+func (j *Journal) List(ctx context.Context, query Query) (Page, error) {
+	page, err := callStore(ctx, readTimeout, func(ctx context.Context) (Page, error) {
+		return j.options.Store.List(ctx, j.resolve(query))
 	})
 	// Remember the highest record number (the head) that the client sees. If the database later loses records, numbering continues above
 	// this number. So the client's cursor, the number after which it continues to read, never points to different records.

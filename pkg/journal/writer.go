@@ -90,12 +90,8 @@ func (j *Journal) appendNext(ctx context.Context, takeAll bool) (int, error) {
 
 // append stores entries in one transaction, and remembers the head.
 func (j *Journal) append(ctx context.Context, entries []Entry) error {
-	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
-	defer cancel()
-	var head int64
-	err := panics.Catch(func() (err error) {
-		head, err = j.options.Store.Append(ctx, j.batchOf(entries))
-		return err
+	head, err := callStore(ctx, writeTimeout, func(ctx context.Context) (int64, error) {
+		return j.options.Store.Append(ctx, j.batchOf(entries))
 	})
 	if err == nil {
 		j.noteHead(head)
@@ -136,23 +132,24 @@ func (j *Journal) keepVerifying(ctx context.Context) {
 
 // Verify checks the whole database now. It returns a number that changes with each loss and each restore.
 func (j *Journal) Verify(ctx context.Context) (era int64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
-	defer cancel()
-	err = panics.Catch(func() (err error) {
-		era, err = j.options.Store.Verify(ctx, j.batchOf(nil))
-		return err
-	})
-	return era, err
+	return callStore(ctx, verifyTimeout, func(ctx context.Context) (int64, error) { return j.options.Store.Verify(ctx, j.batchOf(nil)) })
 }
 
-func (j *Journal) trim(ctx context.Context, byAge bool) (usage Usage, err error) {
-	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+func (j *Journal) trim(ctx context.Context, byAge bool) (Usage, error) {
+	return callStore(ctx, writeTimeout, func(ctx context.Context) (Usage, error) {
+		return j.options.Store.Trim(ctx, j.options.Now(), byAge)
+	})
+}
+
+// callStore makes one call to the database with a time limit. It returns a panic as an error.
+func callStore[T any](ctx context.Context, timeout time.Duration, call func(context.Context) (T, error)) (result T, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err = panics.Catch(func() (err error) {
-		usage, err = j.options.Store.Trim(ctx, j.options.Now(), byAge)
+		result, err = call(ctx)
 		return err
 	})
-	return usage, err
+	return result, err
 }
 
 // flush stores the whole queue, unless the time runs out.

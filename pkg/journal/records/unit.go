@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
@@ -98,11 +99,9 @@ func addPreviousValues(changes []physical.RecordChange, previous []physical.Para
 }
 
 func parameterChanges(parameters []physical.ParameterValue) []physical.RecordChange {
-	var changes []physical.RecordChange
-	for _, parameter := range parameters {
-		changes = append(changes, physical.RecordChange{Field: parameter.Name, To: physical.FormatNumber(parameter.Value)})
-	}
-	return changes
+	return xslices.Map(parameters, func(parameter physical.ParameterValue) physical.RecordChange {
+		return physical.RecordChange{Field: parameter.Name, To: physical.FormatNumber(parameter.Value)}
+	})
 }
 
 // failedStop returns the record of the end of a failed stop, in which equipment did not stop. The runtime records the beginning.

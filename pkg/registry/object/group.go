@@ -1,7 +1,9 @@
 package object
 
 import (
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/registry/generic"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/utils/clock"
@@ -24,10 +26,7 @@ func NewGroup(scheme *runtime.Scheme, options generic.RESTOptionsGetter, clock c
 // Install opens the store of a kind and adds it to a group, with a status subresource if the kind has a status. It sets the kind's
 // Strategy.
 func Install[T Object, Spec, Status any](group Group, kind Kind, of SpecStatus[T, Spec, Status]) error {
-	var versions []string
-	for _, version := range group.Scheme.PrioritizedVersionsForGroup(kind.Resource.Group) {
-		versions = append(versions, version.String())
-	}
+	versions := xslices.Map(group.Scheme.PrioritizedVersionsForGroup(kind.Resource.Group), schema.GroupVersion.String)
 	kind.Strategy = Main[T, Spec, Status]{Strategy: NewStrategy(group.Scheme), ResetStatus: ResetStatus{Versions: versions}, Parts: of}
 	store, err := NewREST(kind, group.Options)
 	if err != nil {

@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
@@ -20,12 +21,12 @@ const Category = "fieldplane"
 
 // Kind defines the store of one kind.
 type Kind struct {
-	// Resource and Singular are the plural and singular resource names.
-	Resource, Singular schema.GroupResource
+	// Resource has the plural name. The singular name is the same without the final s.
+	Resource schema.GroupResource
 	// ShortNames are abbreviations for kubectl.
 	ShortNames []string
-	// New and NewList return empty objects.
-	New, NewList func() runtime.Object
+	// Empty and EmptyList are objects without content. The store uses copies of them.
+	Empty, EmptyList runtime.Object
 	// Attributes returns an object's labels and selectable fields.
 	Attributes storage.AttrFunc
 	// Strategy prepares and validates writes.
@@ -55,12 +56,13 @@ var (
 
 // NewREST opens the store of a kind. All served versions share it.
 func NewREST(kind Kind, options generic.RESTOptionsGetter) (*REST, error) {
+	singular := strings.TrimSuffix(kind.Resource.Resource, "s")
 	store := &genericregistry.Store{
-		NewFunc:                   kind.New,
-		NewListFunc:               kind.NewList,
+		NewFunc:                   kind.Empty.DeepCopyObject,
+		NewListFunc:               kind.EmptyList.DeepCopyObject,
 		PredicateFunc:             predicate(kind.Attributes),
 		DefaultQualifiedResource:  kind.Resource,
-		SingularQualifiedResource: kind.Singular,
+		SingularQualifiedResource: schema.GroupResource{Group: kind.Resource.Group, Resource: singular},
 		CreateStrategy:            kind.Strategy,
 		UpdateStrategy:            kind.Strategy,
 		DeleteStrategy:            kind.Strategy,

@@ -2,7 +2,6 @@ package physical
 
 import (
 	"k8s.io/apimachinery/pkg/fields"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/registry/rest"
 
@@ -24,9 +23,8 @@ func (*Alarms) Categories() []string { return nil }
 func InstallAlarms(group object.Group) error {
 	err := object.Install(group, object.Kind{
 		Resource:   physical.Resource("alarms"),
-		Singular:   physical.Resource("alarm"),
-		New:        func() runtime.Object { return &physical.Alarm{} },
-		NewList:    func() runtime.Object { return &physical.AlarmList{} },
+		Empty:      &physical.Alarm{},
+		EmptyList:  &physical.AlarmList{},
 		Attributes: object.Attributes(alarmFields),
 		Table:      newAlarmTable(group.Clock),
 	}, object.SpecStatus[*physical.Alarm, physical.AlarmSpec, struct{}]{

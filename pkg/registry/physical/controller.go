@@ -1,8 +1,6 @@
 package physical
 
 import (
-	"k8s.io/apimachinery/pkg/runtime"
-
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
@@ -11,10 +9,9 @@ import (
 func InstallControllers(group object.Group) error {
 	return object.Install(group, object.Kind{
 		Resource:   physical.Resource("controllers"),
-		Singular:   physical.Resource("controller"),
 		ShortNames: []string{"ctlr"},
-		New:        func() runtime.Object { return &physical.Controller{} },
-		NewList:    func() runtime.Object { return &physical.ControllerList{} },
+		Empty:      &physical.Controller{},
+		EmptyList:  &physical.ControllerList{},
 		Attributes: object.Attributes(controllerFields),
 		Table:      newControllerTable(group.Clock),
 	}, controllerParts())

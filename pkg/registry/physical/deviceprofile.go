@@ -3,8 +3,6 @@ package physical
 import (
 	"strings"
 
-	"k8s.io/apimachinery/pkg/runtime"
-
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/validation/physicalrules"
@@ -14,10 +12,9 @@ import (
 func InstallDeviceProfiles(group object.Group) error {
 	return object.Install(group, object.Kind{
 		Resource:   physical.Resource("deviceprofiles"),
-		Singular:   physical.Resource("deviceprofile"),
 		ShortNames: []string{"dp"},
-		New:        func() runtime.Object { return &physical.DeviceProfile{} },
-		NewList:    func() runtime.Object { return &physical.DeviceProfileList{} },
+		Empty:      &physical.DeviceProfile{},
+		EmptyList:  &physical.DeviceProfileList{},
 		Attributes: object.Attributes(object.NoFields[*physical.DeviceProfile]),
 		Table: object.Table[*physical.DeviceProfile]{Clock: group.Clock, Columns: []object.Column[*physical.DeviceProfile]{
 			{

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
@@ -15,10 +14,9 @@ import (
 func InstallDeviceScans(group object.Group) error {
 	return object.Install(group, object.Kind{
 		Resource:   physical.Resource("devicescans"),
-		Singular:   physical.Resource("devicescan"),
 		ShortNames: []string{"scan"},
-		New:        func() runtime.Object { return &physical.DeviceScan{} },
-		NewList:    func() runtime.Object { return &physical.DeviceScanList{} },
+		Empty:      &physical.DeviceScan{},
+		EmptyList:  &physical.DeviceScanList{},
 		Attributes: object.Attributes(object.NoFields[*physical.DeviceScan]),
 		Table: object.Table[*physical.DeviceScan]{Clock: group.Clock, Columns: []object.Column[*physical.DeviceScan]{
 			{

@@ -1,7 +1,6 @@
 package physical
 
 import (
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/registry/rest"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -13,10 +12,9 @@ import (
 func InstallIOModules(group object.Group, catalogue Catalogue) error {
 	err := object.Install(group, object.Kind{
 		Resource:   physical.Resource("iomodules"),
-		Singular:   physical.Resource("iomodule"),
 		ShortNames: []string{"iom"},
-		New:        func() runtime.Object { return &physical.IOModule{} },
-		NewList:    func() runtime.Object { return &physical.IOModuleList{} },
+		Empty:      &physical.IOModule{},
+		EmptyList:  &physical.IOModuleList{},
 		Attributes: object.Attributes(ioModuleFields),
 		Table:      newIOModuleTable(group.Clock),
 	}, ioModuleParts())

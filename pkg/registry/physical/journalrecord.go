@@ -191,9 +191,7 @@ func queryOf(ctx context.Context, options *internalversion.ListOptions) (journal
 // fillNamespace sets the namespace of the request in a record that has none, and returns the record. Such a record concerns the whole
 // server, and appears in the journal of every namespace.
 func fillNamespace(ctx context.Context, record *physical.JournalRecord) *physical.JournalRecord {
-	if record.Namespace == "" {
-		record.Namespace = request.NamespaceValue(ctx)
-	}
+	record.Namespace = cmp.Or(record.Namespace, request.NamespaceValue(ctx))
 	return record
 }
 

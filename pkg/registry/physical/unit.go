@@ -1,7 +1,6 @@
 package physical
 
 import (
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/registry/rest"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -27,10 +26,9 @@ func PlantOf(group object.Group) Plant {
 func InstallUnits(group object.Group, plant Plant, runtimes Runtimes, recorder journal.Recorder) error {
 	err := object.Install(group, object.Kind{
 		Resource:   physical.Resource("units"),
-		Singular:   physical.Resource("unit"),
 		ShortNames: []string{"un"},
-		New:        func() runtime.Object { return &physical.Unit{} },
-		NewList:    func() runtime.Object { return &physical.UnitList{} },
+		Empty:      &physical.Unit{},
+		EmptyList:  &physical.UnitList{},
 		Attributes: object.Attributes(unitFields),
 		Table:      newUnitTable(group.Clock),
 	}, unitParts())

@@ -1,8 +1,6 @@
 package talos
 
 import (
-	"k8s.io/apimachinery/pkg/runtime"
-
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
@@ -12,10 +10,9 @@ import (
 func InstallClusters(group object.Group, issuer Issuer, planner Planner, recorder journal.Recorder) error {
 	err := object.Install(group, object.Kind{
 		Resource:   talos.Resource("talosclusters"),
-		Singular:   talos.Resource("taloscluster"),
 		ShortNames: []string{"tc"},
-		New:        func() runtime.Object { return &talos.TalosCluster{} },
-		NewList:    func() runtime.Object { return &talos.TalosClusterList{} },
+		Empty:      &talos.TalosCluster{},
+		EmptyList:  &talos.TalosClusterList{},
 		Attributes: object.Attributes(object.NoFields[*talos.TalosCluster]),
 		Table:      newClusterTable(group.Clock),
 	}, clusterParts())

@@ -24,7 +24,6 @@ import (
 	"k8s.io/apiserver/pkg/util/dryrun"
 	"k8s.io/apiserver/pkg/warning"
 	"k8s.io/client-go/util/cert"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -133,7 +132,7 @@ func (a *Access) record(user string, request *v1alpha1.AccessRequest) {
 
 func (a *Access) withDefaults(spec v1alpha1.AccessRequestSpec) v1alpha1.AccessRequestSpec {
 	if spec.ExpirationSeconds == nil {
-		spec.ExpirationSeconds = ptr.To[int32](v1alpha1.DefaultAccessSeconds)
+		spec.ExpirationSeconds = new(int32(v1alpha1.DefaultAccessSeconds))
 	}
 	if len(spec.Groups) == 0 && a.subresource == v1alpha1.SubresourceTalosconfig {
 		spec.Groups = []string{v1alpha1.DefaultTalosRole}

@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"maps"
 
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/registry/rest"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 
@@ -26,10 +25,9 @@ type MachineDependencies struct {
 func InstallMachines(group object.Group, deps MachineDependencies) error {
 	store, err := object.NewREST(object.Kind{
 		Resource:   talos.Resource("talosmachines"),
-		Singular:   talos.Resource("talosmachine"),
 		ShortNames: []string{"tm"},
-		New:        func() runtime.Object { return &talos.TalosMachine{} },
-		NewList:    func() runtime.Object { return &talos.TalosMachineList{} },
+		Empty:      &talos.TalosMachine{},
+		EmptyList:  &talos.TalosMachineList{},
 		Attributes: object.Attributes(machineFields),
 		Strategy:   newMainStrategy(group.Scheme, group.Clock),
 		Table:      newMachineTable(group.Clock),

@@ -16,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/console/view"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 	"github.com/fieldplane/fieldplane/pkg/util/prose"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -275,9 +276,7 @@ func (s *session) show(at Place) error {
 		return errors.Join(err, s.send(Update{Refusal: prose.Sentence(frontend.FirstLine(err))}))
 	}
 	s.cluster = chosen
-	if at.Site == "" {
-		at.Site = s.Namespace
-	}
+	at.Site = cmp.Or(at.Site, s.Namespace)
 	s.stopView()
 	s.visitors.leaveSite(s.cluster, s.place.Site, at.Site)
 	s.place = at
@@ -360,8 +359,5 @@ func (s *session) stopView() {
 
 // wakeUp makes the session update its page. Any goroutine may call it.
 func (s *session) wakeUp() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(s.wake)
 }

@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"slices"
@@ -57,9 +58,7 @@ func (v ApprovalValues) ApplyTo(stored *talos.TalosMachine) *talos.TalosMachine 
 		spec.Network = inherited.Network
 		spec.DiskRoles = inherited.DiskRoles
 	}
-	if v.Role != "" {
-		spec.Role = v.Role
-	}
+	spec.Role = cmp.Or(v.Role, spec.Role)
 	for key, value := range v.Labels {
 		if spec.NodeLabels == nil {
 			spec.NodeLabels = map[string]string{}
@@ -68,9 +67,7 @@ func (v ApprovalValues) ApplyTo(stored *talos.TalosMachine) *talos.TalosMachine 
 	}
 	v.applyTaints(spec, stored)
 	if v.Hostname != "" {
-		if spec.Network == nil {
-			spec.Network = &talos.MachineNetwork{}
-		}
+		spec.Network = cmp.Or(spec.Network, &talos.MachineNetwork{})
 		spec.Network.Hostname = v.Hostname
 	}
 	// For another disk, replace all install settings, because a choice to wipe the old disk must not carry over.

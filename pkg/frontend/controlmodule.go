@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -190,10 +191,7 @@ func (r TagRequest) defaultName(ctx context.Context, part *physical.ControlModul
 	if err == nil && len(existing.Spec.Tags) == len(part.Spec.Tags) && extends(part, existing) {
 		return r.Module
 	}
-	var sources []string
-	for _, tag := range part.Spec.Tags {
-		sources = append(sources, sourceOf(tag))
-	}
+	sources := xslices.Map(part.Spec.Tags, sourceOf)
 	slices.Sort(sources)
 	return withSuffix(r.Module, shortHash(append(sources, r.Unit)...))
 }
@@ -203,10 +201,7 @@ func extends(printed, existing *physical.ControlModule) bool {
 	printed, existing = printed.DeepCopy(), existing.DeepCopy()
 	physical.SetObjectDefaults_ControlModule(printed)
 	physical.SetObjectDefaults_ControlModule(existing)
-	byName := map[string]physical.Tag{}
-	for _, tag := range printed.Spec.Tags {
-		byName[tag.Name] = tag
-	}
+	byName := xslices.ToMap(printed.Spec.Tags, func(tag physical.Tag) (string, physical.Tag) { return tag.Name, tag })
 	for _, previous := range existing.Spec.Tags {
 		tag := byName[previous.Name]
 		if tag.SafeValue != nil {

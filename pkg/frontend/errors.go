@@ -7,6 +7,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/pkg/validation/refusal"
 )
@@ -51,37 +52,42 @@ const (
 	PhysicalAPIService = "v1alpha1.physical.fieldplane.dev"
 )
 
+// statusOf returns the Status of the server's response. It is empty if there was no response.
+func statusOf(err error) metav1.Status {
+	var response apierrors.APIStatus
+	if !errors.As(err, &response) {
+		return metav1.Status{}
+	}
+	return response.Status()
+}
+
+// Causes returns the causes that the server lists in a refusal, such as invalid fields.
+func Causes(err error) []metav1.StatusCause {
+	return ptr.Deref(statusOf(err).Details, metav1.StatusDetails{}).Causes
+}
+
 // NotServed reports whether the cluster does not know the path of a request. Up to 1.37, Kubernetes then responds with plain text. Later
 // versions send a Status without details. The Status for a missing object always has details.
 func NotServed(err error) bool {
-	var status apierrors.APIStatus
-	if !apierrors.IsNotFound(err) || !errors.As(err, &status) {
-		return false
-	}
-	return status.Status().Details == nil || apierrors.HasStatusCause(err, metav1.CauseTypeUnexpectedServerResponse)
+	unexpected := apierrors.HasStatusCause(err, metav1.CauseTypeUnexpectedServerResponse)
+	return apierrors.IsNotFound(err) && (statusOf(err).Details == nil || unexpected)
 }
 
 // NotFound reports whether the object with this name is missing, and not another one that the server needs.
 func NotFound(err error, name string) bool {
-	var status apierrors.APIStatus
-	if !apierrors.IsNotFound(err) || !errors.As(err, &status) {
-		return false
-	}
-	details := status.Status().Details
+	details := statusOf(err).Details
 	unnamed := details == nil || details.Name == ""
-	return unnamed || details.Name == name
+	return apierrors.IsNotFound(err) && (unnamed || details.Name == name)
 }
 
 // Unavailable reports whether the response has a status code of 500 or more.
 func Unavailable(err error) bool {
-	var status apierrors.APIStatus
-	return errors.As(err, &status) && status.Status().Code >= http.StatusInternalServerError
+	return statusOf(err).Code >= http.StatusInternalServerError
 }
 
 // Responded reports whether the server sent a response.
 func Responded(err error) bool {
-	var status apierrors.APIStatus
-	return errors.As(err, &status)
+	return errors.As(err, new(apierrors.APIStatus))
 }
 
 // OutcomeUnknown reports whether a failed write may have been stored.

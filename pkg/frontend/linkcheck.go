@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // Silence cannot distinguish a dead connection from a slow one. A comparison can: if a ping is late, the link sends it on new connections
@@ -133,10 +135,7 @@ func (c *connection) ping(request *http.Request, progress chan<- struct{}) pingR
 	sentAt := time.Now()
 	signal := func(err error) {
 		if err == nil {
-			select {
-			case progress <- struct{}{}:
-			default:
-			}
+			wakeup.Send(progress)
 		}
 	}
 	// The ping may outlast its caller, if another connection responds first.

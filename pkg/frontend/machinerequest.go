@@ -157,13 +157,11 @@ type AdviceByCause map[string]string
 // withAdvice replaces the Advice of an *Error in place, and returns err. The server's refusal lists causes, such as an invalid field. The
 // first cause with an entry in advice selects the new text. Without such a cause, err stays as it is.
 func withAdvice(err error, advice AdviceByCause) error {
-	var failed *Error
-	var refusal apierrors.APIStatus
-	hasDetails := errors.As(err, &refusal) && refusal.Status().Details != nil
-	if !hasDetails || !errors.As(err, &failed) {
+	failed, explained := errors.AsType[*Error](err)
+	if !explained {
 		return err
 	}
-	for _, cause := range refusal.Status().Details.Causes {
+	for _, cause := range Causes(err) {
 		if text := cmp.Or(advice[string(cause.Type)], advice[cause.Field]); text != "" {
 			failed.Advice = text
 			break

@@ -1,6 +1,8 @@
 package frontend
 
 import (
+	"cmp"
+
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -45,9 +47,7 @@ func OperationOf(machine *talos.TalosMachine) *Operation {
 		Title: string(stored.Type), Step: stored.Step, Message: stored.Message, Summary: stored.Message, Since: stored.StepStartedAt,
 		Effects: machinerisk.AllEffects(&stored.Assessment), AwaitsConsent: AwaitsConsent(stored),
 	}
-	if o.Since == nil {
-		o.Since = &stored.CreatedAt
-	}
+	o.Since = cmp.Or(o.Since, &stored.CreatedAt)
 	if stored.Upgrade != nil {
 		o.Title += " to Talos " + stored.Upgrade.TalosVersion
 	}

@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -71,9 +72,7 @@ func NewRunReport(records []physical.JournalRecord) *RunReport {
 				r.manual = true
 			}
 		}
-		if r.first == nil {
-			r.first = &record
-		}
+		r.first = cmp.Or(r.first, &record)
 	}
 	if r.first == nil {
 		return nil

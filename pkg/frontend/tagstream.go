@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/watch"
 
@@ -47,11 +48,7 @@ func (s TagSelection) Selects(tag string) bool {
 
 // Patterns returns the selection for the server.
 func (s TagSelection) Patterns() []string {
-	var patterns []string
-	for _, only := range s {
-		patterns = append(patterns, only.ControlModule+"/"+cmp.Or(only.Name, "*"))
-	}
-	return patterns
+	return xslices.Map(s, func(only runtimeapi.TagKey) string { return only.ControlModule + "/" + cmp.Or(only.Name, "*") })
 }
 
 // TagsRequest describes a request that reads the tags of a Unit.

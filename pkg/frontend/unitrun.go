@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/utils/ptr"
+
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
@@ -13,10 +15,7 @@ import (
 
 // RunID returns the id of a Unit's run, or "".
 func RunID(unit *physical.Unit) string {
-	if unit.Status.Run == nil {
-		return ""
-	}
-	return unit.Status.Run.ID
+	return ptr.Deref(unit.Status.Run, physical.UnitRun{}).ID
 }
 
 // Parameters returns the value of each parameter in the order of the spec: that of the run, or else the default.

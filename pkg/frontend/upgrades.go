@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 
+	"k8s.io/utils/ptr"
+
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinename"
 	"github.com/fieldplane/fieldplane/pkg/talos/machinestate"
@@ -66,16 +68,10 @@ func UpgradesOf(cluster *talos.TalosCluster) []Upgrade {
 
 // ProgressOfTalos returns the last upgrade of Talos, or nil.
 func ProgressOfTalos(cluster *talos.TalosCluster) *talos.UpgradeProgress {
-	if cluster.Status.Upgrade == nil {
-		return nil
-	}
-	return cluster.Status.Upgrade.Talos
+	return ptr.Deref(cluster.Status.Upgrade, talos.ClusterUpgradeStatus{}).Talos
 }
 
 // ProgressOfKubernetes returns the last upgrade of Kubernetes, or nil.
 func ProgressOfKubernetes(cluster *talos.TalosCluster) *talos.UpgradeProgress {
-	if cluster.Status.Upgrade == nil {
-		return nil
-	}
-	return cluster.Status.Upgrade.Kubernetes
+	return ptr.Deref(cluster.Status.Upgrade, talos.ClusterUpgradeStatus{}).Kubernetes
 }

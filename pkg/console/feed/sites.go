@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -33,10 +34,7 @@ func SiteNames(ctx context.Context, kinds []Kind, selected string) ([]string, er
 // addOtherNamespace asks for one object outside of the known namespaces, and adds its namespace to known. It adds nothing if no such
 // object exists, or if the user may not list the kind.
 func addOtherNamespace(ctx context.Context, kind Kind, known map[string]bool) error {
-	var exclusions []string
-	for _, name := range slices.Sorted(maps.Keys(known)) {
-		exclusions = append(exclusions, "metadata.namespace!="+name)
-	}
+	exclusions := xslices.Map(slices.Sorted(maps.Keys(known)), func(name string) string { return "metadata.namespace!=" + name })
 	list, err := kind.list(ctx, metav1.ListOptions{Limit: 1, FieldSelector: strings.Join(exclusions, ",")})
 	if Denied(err) {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -26,7 +27,7 @@ func explainRefusal(err error) string {
 	if denial := refusal.DenialOf(err); denial != nil {
 		return frontend.Clean(explainDenial(denial))
 	}
-	causes := causesOf(err)
+	causes := frontend.Causes(err)
 	for _, cause := range causes {
 		if sentence := cmp.Or(sentences()[string(cause.Type)], sentences()[cause.Field]); sentence != "" {
 			return sentence
@@ -34,24 +35,12 @@ func explainRefusal(err error) string {
 	}
 	switch {
 	case apierrors.IsInvalid(err) && len(causes) > 0:
-		problems := make([]string, len(causes))
-		for i, cause := range causes {
-			problems[i] = explainField(cause)
-		}
-		return strings.Join(problems, " ")
+		return strings.Join(xslices.Map(causes, explainField), " ")
 	case apierrors.IsConflict(err), apierrors.IsInvalid(err), apierrors.IsForbidden(err), apierrors.IsBadRequest(err):
 		return prose.Sentence(inPageWords(refusal.WithoutObject(frontend.Refusal(err, nil))))
 	default:
 		return prose.Sentence(inPageWords(frontend.FirstLine(err)))
 	}
-}
-
-func causesOf(err error) []metav1.StatusCause {
-	var response apierrors.APIStatus
-	if !errors.As(err, &response) || response.Status().Details == nil {
-		return nil
-	}
-	return response.Status().Details.Causes
 }
 
 // sentences returns the whole explanation for some types and fields of causes. The server's own would advise a change of the manifest.

@@ -34,9 +34,7 @@ func (n *Annunciator) Update(s *snapshot.Site) Annunciation {
 		if alarm.State != physical.AlarmUnacknowledged {
 			continue
 		}
-		if out.Banner == nil {
-			out.Banner = alarm
-		}
+		out.Banner = cmp.Or(out.Banner, alarm)
 		out.Unacknowledged[alarm.Priority-1]++
 		n.waiting[alarm.Occurrence] = alarm.Priority
 		// An alarm that has become more urgent sounds again. 1 is the highest priority.

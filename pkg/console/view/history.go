@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
+
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
@@ -121,10 +123,7 @@ func journalOf(listed Records, runs []Records, filter Filter, zone *time.Locatio
 		if report == nil || !run.Read {
 			continue
 		}
-		var facts []RunFact
-		for _, fact := range report.Facts(zone) {
-			facts = append(facts, RunFact(fact))
-		}
+		facts := xslices.Map(report.Facts(zone), func(fact frontend.RunFact) RunFact { return RunFact(fact) })
 		if run.Older {
 			const advice = "Early holds or alarms may be missing. To see all: kubectl fieldplane journal -A --run ID"
 			facts = append(facts, RunFact{"Incomplete", []string{advice}})

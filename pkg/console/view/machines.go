@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -134,10 +135,7 @@ func offerFor(machine *talos.TalosMachine, state machinestate.State) Offer {
 // machineRows returns the machines that wait for approval, and then the others. The order does not depend on whether a machine has
 // failed.
 func machineRows(s *snapshot.Site) []MachineRow {
-	var rows []MachineRow
-	for _, name := range slices.Sorted(maps.Keys(s.Machines)) {
-		rows = append(rows, machineRowOf(s, s.Machines[name]))
-	}
+	rows := xslices.Map(slices.Sorted(maps.Keys(s.Machines)), func(name string) MachineRow { return machineRowOf(s, s.Machines[name]) })
 	for _, name := range slices.Sorted(maps.Keys(s.TalosClusters)) {
 		rows = withFindings(rows, s, s.TalosClusters[name])
 	}

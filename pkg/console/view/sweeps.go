@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -98,10 +99,7 @@ func withFindings(rows []MachineRow, s *snapshot.Site, cluster *talos.TalosClust
 // weakIdentity returns the finding for a machine that lacks parts of its identity.
 func weakIdentity(missing []string) string {
 	words := map[string]string{"uuid": "UUID", "serial": "serial number", "macAddresses": "MAC address"}
-	var parts []string
-	for _, part := range missing {
-		parts = append(parts, cmp.Or(words[part], part))
-	}
+	parts := xslices.Map(missing, func(part string) string { return cmp.Or(words[part], part) })
 	return "It has no usable " + cmp.Or(strings.Join(parts, " or "), "identity") + "."
 }
 

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/siderolabs/gen/xslices"
+
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/console/snapshot"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
@@ -96,10 +98,7 @@ func keyValuesOf(
 	if len(tags) == 0 {
 		return nil // The runtime has not reported yet.
 	}
-	var keys []physical.TagReference
-	for _, name := range unit.Spec.KeyValues {
-		keys = append(keys, tagReference(name))
-	}
+	keys := xslices.Map(unit.Spec.KeyValues, tagReference)
 	if len(keys) == 0 {
 		keys = slices.SortedFunc(maps.Keys(tags), func(x, y physical.TagReference) int {
 			byRank := cmp.Compare(snapshot.KeyRank(tags[x], declared[x]), snapshot.KeyRank(tags[y], declared[y]))

@@ -51,9 +51,7 @@ func unitSummaryOf(s *snapshot.Site, a *alarms, unit *physical.Unit, now time.Ti
 	}
 	for _, alarm := range a.active(unit.Name) {
 		// Keep the priority of the first alarm, because the most urgent one comes first.
-		if summary.Priority == 0 {
-			summary.Priority = alarm.Priority
-		}
+		summary.Priority = cmp.Or(summary.Priority, alarm.Priority)
 		summary.Unacknowledged = summary.Unacknowledged || alarm.State == physical.AlarmUnacknowledged
 		summary.NotSafe = summary.NotSafe || alarm.NotSafe
 	}

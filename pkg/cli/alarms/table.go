@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -143,9 +144,6 @@ func describeConsequences(status *v1alpha1.AlarmStatus, wide bool) string {
 	if !wide {
 		return fmt.Sprintf("Suppressed alarms: %d.", status.ConsequenceCount)
 	}
-	var summaries []string
-	for _, consequence := range status.Consequences {
-		summaries = append(summaries, consequence.Summary)
-	}
+	summaries := xslices.Map(status.Consequences, func(consequence v1alpha1.AlarmConsequence) string { return consequence.Summary })
 	return "Suppressed: " + shortlist.AndMore(strings.Join(summaries, "; "), int(status.ConsequenceCount)-len(summaries)) + "."
 }

@@ -78,6 +78,16 @@ func (e Environment) RunConnected(cmd *cobra.Command, t *frontend.Target, run fu
 	return run(ctx)
 }
 
+// FirstArgument limits a completion to the first argument of a command.
+func FirstArgument(complete cobra.CompletionFunc) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if len(args) > 0 {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return complete(cmd, args, toComplete)
+	}
+}
+
 // Complete returns the completions that list reads from the server. After an error there are none, because a shell cannot show it.
 func (e Environment) Complete(
 	cmd *cobra.Command, list func(context.Context, frontend.Target) ([]cobra.Completion, error),

@@ -48,10 +48,7 @@ func (c addCommand) refresh(ctx context.Context, modules []*v1alpha1.IOModule) {
 	if err != nil {
 		return
 	}
-	states := map[string]v1alpha1.IOModuleStatus{}
-	for _, module := range all.Items {
-		states[module.Name] = module.Status
-	}
+	states := xslices.ToMap(all.Items, func(m v1alpha1.IOModule) (string, v1alpha1.IOModuleStatus) { return m.Name, m.Status })
 	for _, module := range modules {
 		module.Status = states[module.Name]
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -170,7 +169,7 @@ func (c importCommand) object(name string, list channellist.List) runtime.Object
 	module := &v1alpha1.IOModule{
 		TypeMeta:   frontend.TypeMeta("IOModule"),
 		ObjectMeta: metav1.ObjectMeta{Name: name},
-		Spec:       protocol.SpecFor(&v1alpha1.FoundDevice{Protocol: c.options.Protocol, Endpoint: c.endpoint, UnitID: ptr.To[int32](1)}),
+		Spec:       protocol.SpecFor(&v1alpha1.FoundDevice{Protocol: c.options.Protocol, Endpoint: c.endpoint, UnitID: new(int32(1))}),
 	}
 	module.Spec.Channels = list.Channels
 	if module.Spec.Modbus != nil {

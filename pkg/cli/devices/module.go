@@ -117,10 +117,7 @@ func parseModule(cmd *cobra.Command, args []string) (string, error) {
 
 // completeModules completes the IOModules of the namespace.
 func completeModules(env connection.Environment) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if len(args) > 0 {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
+	return connection.FirstArgument(func(cmd *cobra.Command, _ []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return env.Complete(cmd, func(ctx context.Context, t frontend.Target) (out []cobra.Completion, err error) {
 			list, err := t.Client.PhysicalV1alpha1().IOModules(t.Namespace).List(ctx, metav1.ListOptions{})
 			if err != nil {
@@ -134,5 +131,5 @@ func completeModules(env connection.Environment) cobra.CompletionFunc {
 			}
 			return out, nil
 		}), cobra.ShellCompDirectiveNoFileComp
-	}
+	})
 }

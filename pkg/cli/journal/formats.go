@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -129,10 +130,7 @@ func csvPrinter(out io.Writer, noHeaders, spreadsheet bool) printer {
 }
 
 func csvHeader(spreadsheet bool) []string {
-	var row []string
-	for _, column := range csvColumns(&v1alpha1.JournalRecord{}) {
-		row = append(row, column.name)
-	}
+	row := xslices.Map(csvColumns(&v1alpha1.JournalRecord{}), func(column csvColumn) string { return column.name })
 	if spreadsheet {
 		row[0] = "\uFEFF" + row[0] // Without the byte order mark, Excel does not read UTF-8.
 	}

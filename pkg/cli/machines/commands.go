@@ -38,7 +38,7 @@ func newMachineVerb(env connection.Environment, c machineVerb) *cobra.Command {
 		Long:              c.long + nameHelp,
 		Example:           c.example,
 		SuggestFor:        c.suggestFor,
-		ValidArgsFunction: completeMachines(env, c.completes),
+		ValidArgsFunction: connection.FirstArgument(completeMachines(env, c.completes)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := parseMachine(c.name, args)
 			if err != nil {

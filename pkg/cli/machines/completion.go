@@ -14,10 +14,7 @@ import (
 
 // completeMachines completes machines by UUID or any other name.
 func completeMachines(env connection.Environment, offers func(*v1alpha1.TalosMachine) bool) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if len(args) > 0 {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
+	return func(cmd *cobra.Command, _ []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return env.Complete(cmd, func(ctx context.Context, t frontend.Target) (out []cobra.Completion, err error) {
 			machines, err := listMachines(ctx, t)
 			for i := range machines {
@@ -37,13 +34,6 @@ func completeMachines(env connection.Environment, offers func(*v1alpha1.TalosMac
 	}
 }
 
-// completeMachineFlag completes a flag that names a machine.
-func completeMachineFlag(env connection.Environment, offers func(*v1alpha1.TalosMachine) bool) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, _ []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		return completeMachines(env, offers)(cmd, nil, toComplete)
-	}
-}
-
 // describeMachine returns address, serial number and product.
 func describeMachine(machine *v1alpha1.TalosMachine) string {
 	return frontend.Clean(
@@ -52,10 +42,7 @@ func describeMachine(machine *v1alpha1.TalosMachine) string {
 
 // completeClusters completes TalosClusters.
 func completeClusters(env connection.Environment) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if len(args) > 0 {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
+	return connection.FirstArgument(func(cmd *cobra.Command, _ []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return env.Complete(cmd, func(ctx context.Context, t frontend.Target) (out []cobra.Completion, err error) {
 			list, err := t.Client.TalosV1alpha1().TalosClusters(t.Namespace).List(ctx, metav1.ListOptions{})
 			if err != nil {
@@ -68,5 +55,5 @@ func completeClusters(env connection.Environment) cobra.CompletionFunc {
 			}
 			return out, nil
 		}), cobra.ShellCompDirectiveNoFileComp
-	}
+	})
 }

@@ -56,7 +56,7 @@ func newListCommand(env connection.Environment) *cobra.Command {
 		Short:             "List machines and what they are waiting for",
 		Long:              listLong,
 		Example:           listExample,
-		ValidArgsFunction: completeMachines(env, func(*v1alpha1.TalosMachine) bool { return true }),
+		ValidArgsFunction: connection.FirstArgument(completeMachines(env, func(*v1alpha1.TalosMachine) bool { return true })),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if len(args) > 0 {

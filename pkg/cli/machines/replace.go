@@ -82,7 +82,7 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 	set.DurationVar(&r.timeout, "timeout", removalTimeout, "Time to wait for the removal")
 	connection.CompleteFlag(cmd, "confirm")
 	// This fails only for an unknown flag.
-	_ = cmd.RegisterFlagCompletionFunc("with", completeMachineFlag(env, machinestate.AwaitsApproval))
+	_ = cmd.RegisterFlagCompletionFunc("with", completeMachines(env, machinestate.AwaitsApproval))
 	return cmd
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
 	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -78,10 +79,7 @@ func (c *Command) Send(ctx context.Context) error {
 	case len(changed) == 0:
 		fmt.Fprintf(c.Out, "%s has no such override. Nothing has ended.\n", c.Name)
 	case c.end:
-		var subjects []string
-		for _, ended := range changed {
-			subjects = append(subjects, ended.Subject)
-		}
+		subjects := xslices.Map(changed, func(ended v1alpha1.TimedOverride) string { return ended.Subject })
 		fmt.Fprintln(c.Out, frontend.Clean(frontend.OverrideEffect(c.Name, c.Type, strings.Join(subjects, ", "), true)))
 	default:
 		effect := frontend.OverrideEffect(c.Name, c.Type, changed[0].Subject, false)

@@ -4,6 +4,8 @@ import (
 	"io"
 	"regexp"
 	"strings"
+
+	"github.com/siderolabs/gen/xslices"
 )
 
 // This file wraps ("folds") long lines to the width of the terminal. Messages often suggest a shell command, and a plain line break
@@ -71,11 +73,7 @@ func (w *foldingWriter) Write(text []byte) (int, error) {
 
 // Fold returns the text in lines of a width. Further lines are indented.
 func (s Span) Fold(width int) []Line {
-	var lines []Line
-	for _, text := range fold(s.Text, width, indentation) {
-		lines = append(lines, Line{{Text: text, Severity: s.Severity}})
-	}
-	return lines
+	return xslices.Map(fold(s.Text, width, indentation), func(text string) Line { return Line{{Text: text, Severity: s.Severity}} })
 }
 
 // fold breaks a line between words. The second and later lines get the indentation of the first one, plus hanging. A suggested command

@@ -3,6 +3,8 @@ package terminal
 import (
 	"io"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/pkg/frontend"
 )
 
@@ -21,11 +23,7 @@ type Column struct {
 
 // Columns returns columns that are never folded.
 func Columns(names ...string) []Column {
-	out := make([]Column, len(names))
-	for i, name := range names {
-		out[i].Name = name
-	}
-	return out
+	return xslices.Map(names, func(name string) Column { return Column{Name: name} })
 }
 
 // WideColumns returns columns that only -o wide shows.
@@ -143,11 +141,7 @@ func writeLines(out io.Writer, lines []Line, colours bool) error {
 
 // Cells returns a plain cell for each text.
 func Cells(texts ...string) []Span {
-	out := make([]Span, len(texts))
-	for i, text := range texts {
-		out[i].Text = text
-	}
-	return out
+	return xslices.Map(texts, func(text string) Span { return Span{Text: text} })
 }
 
 // Row is an object in a table that is sorted by urgency.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -64,10 +65,7 @@ func (c *unitCommand) nextSteps(unit *v1alpha1.Unit) string {
 	if unit == nil || unit.Status.Advice == nil {
 		return "For the next step: " + prose.PluginCommand(c.Namespace, "status", c.unit)
 	}
-	var lines []string
-	for _, detail := range AdviceDetails(unit) {
-		lines = append(lines, detail.Name+": "+detail.Text)
-	}
+	lines := xslices.Map(AdviceDetails(unit), func(detail Detail) string { return detail.Name + ": " + detail.Text })
 	return strings.Join(lines, "\n")
 }
 

@@ -58,12 +58,9 @@ func unitResource(name string) string { return "unit." + v1alpha1.GroupName + "/
 
 // CompleteOneUnit completes a command whose only argument is a Unit.
 func CompleteOneUnit(env connection.Environment, offers func(*v1alpha1.Unit) bool) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if len(args) > 0 {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
+	return connection.FirstArgument(func(cmd *cobra.Command, _ []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return CompleteUnits(env, cmd, toComplete, offers)
-	}
+	})
 }
 
 // CompleteUnits completes the Units that the command is for.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
 	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -128,11 +129,9 @@ func (c *unitCommand) matchingUnits(ctx context.Context) ([]selectedUnit, error)
 			fmt.Sprintf("%s was not sent: no Unit in %s matches", c.command, frontend.DescribeNamespace(namespace)),
 			"List them with: kubectl get units -A --show-labels")
 	}
-	var selected []selectedUnit
-	for _, unit := range list.Items {
-		selected = append(selected, selectedUnit{namespace: unit.Namespace, name: unit.Name})
-	}
-	return selected, nil
+	return xslices.Map(list.Items, func(unit v1alpha1.Unit) selectedUnit {
+		return selectedUnit{namespace: unit.Namespace, name: unit.Name}
+	}), nil
 }
 
 // listUnits asks until the server responds, as send does.

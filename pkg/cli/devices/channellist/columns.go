@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
@@ -160,7 +162,7 @@ func (p *parser) answerColumns() error {
 		answers = append(answers, name+"="+string(columnIgnore))
 	}
 	for _, text := range answers {
-		name, answer, _ := cutAnswer(text)
+		name, answer, _ := strings.CutLast(text, "=") // Texts of the list may contain "=" too.
 		c := p.columnNamed(name)
 		if c == nil {
 			return fmt.Errorf("column %q must be the header of exactly one column, or a position from #1 to #%d", name, len(p.columns))
@@ -239,10 +241,7 @@ func (p *parser) askColumn(c *column, text string, others ...meaning) {
 		return
 	}
 	c.unclear = true
-	var choices []string
-	for _, m := range slices.Concat(c.meaning.group(), others) {
-		choices = append(choices, string(m))
-	}
+	choices := xslices.Map(slices.Concat(c.meaning.group(), others), func(m meaning) string { return string(m) })
 	if c.meaning == "" || c.meaning == columnIgnore {
 		choices = []string{"MEANING"}
 	}

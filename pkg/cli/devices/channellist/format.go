@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -99,10 +100,7 @@ func boundsOf(r *v1alpha1.ValueRange) v1alpha1.ValueRange { return ptr.Deref(r, 
 
 // textsCell returns "0=Off; 1=Running". If Parse would not get the same texts back from that form, it returns a JSON object.
 func textsCell(texts map[string]string) string {
-	var entries []string
-	for _, number := range slices.Sorted(maps.Keys(texts)) {
-		entries = append(entries, number+"="+texts[number])
-	}
+	entries := xslices.Map(slices.Sorted(maps.Keys(texts)), func(number string) string { return number + "=" + texts[number] })
 	if cell := strings.Join(entries, "; "); maps.Equal(textsOf(cell), texts) {
 		return cell
 	}

@@ -108,15 +108,6 @@ type override struct {
 	value   string
 }
 
-// cutAnswer splits at the last "=", because texts of the list may contain one too.
-func cutAnswer(text string) (subject, answer string, found bool) {
-	i := strings.LastIndexByte(text, '=')
-	if i < 0 {
-		return text, "", false
-	}
-	return text[:i], text[i+1:], true
-}
-
 // printable returns a text on one line, so that users can write it in a flag.
 func printable(text string) string {
 	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
@@ -179,7 +170,7 @@ func checkChoice(flag, allowed string, values ...string) error {
 // readTypeAnswers parses --type.
 func (p *parser) readTypeAnswers() error {
 	for _, text := range p.types {
-		name, answer, found := cutAnswer(text)
+		name, answer, found := strings.CutLast(text, "=") // Texts of the list may contain "=" too.
 		_, isValue := answeredEncoding(answer, 1)
 		isStructure := p.isS7() && answer == "struct"
 		known := isValue || isStructure

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/fieldplane/fieldplane/pkg/frontend"
@@ -70,10 +71,7 @@ func (r *run) pullImages(ctx context.Context) (string, error) {
 		return r.explain(err), nil
 	}
 	defer session.Close()
-	var images []render.Image
-	for _, binary := range binaries() {
-		images = append(images, render.Image{Name: imageOf(r.request.Registry, binary)})
-	}
+	images := xslices.Map(binaries(), func(binary string) render.Image { return render.Image{Name: imageOf(r.request.Registry, binary)} })
 	return r.pull(ctx, session, images, "Copy the image to the registry, or correct --registry. Then run the command again.")
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -96,11 +97,7 @@ func (s *apiServiceState) noteWithdrawal(now time.Time) {
 }
 
 func newAPIServiceStates() []*apiServiceState {
-	var states []*apiServiceState
-	for _, name := range APIServiceNames() {
-		states = append(states, &apiServiceState{name: name})
-	}
-	return states
+	return xslices.Map(APIServiceNames(), func(name string) *apiServiceState { return &apiServiceState{name: name} })
 }
 
 // sync brings all APIServices up to date.

@@ -339,6 +339,12 @@ func healthCheck(path string, periodSeconds int32) *corev1.Probe {
 	}
 }
 
+// ConfigHash returns the hash that a pod reports when it has loaded a config file.
+func ConfigHash(file []byte) string {
+	sum := sha256.Sum256(file)
+	return hex.EncodeToString(sum[:])
+}
+
 // specHash returns the hash of a spec. A running pod is replaced if it changes. Pull secrets do not matter to a running pod.
 func specHash(spec corev1.PodSpec) string {
 	spec.ImagePullSecrets = nil

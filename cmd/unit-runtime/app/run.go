@@ -42,9 +42,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 
 	// Three values must differ after each start, so they come from random bytes.
 	var random [16]byte
-	if _, err := crand.Read(random[:]); err != nil {
-		return err
-	}
+	_, _ = crand.Read(random[:])                        // It never fails.
 	bootID := hex.EncodeToString(random[:8])            // Shows clients that the process has restarted.
 	serialNumber := binary.BigEndian.Uint32(random[4:]) // The drivers show it to devices when they connect.
 	jitterSeed := binary.BigEndian.Uint64(random[8:])   // Spreads the requests to devices over time.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -144,10 +145,7 @@ func (e *edit) String() string {
 // the Units, and the effects on the first Unit. units must not be empty.
 func (e *edit) action(units []affectedUnit) string {
 	const maxListed = 3
-	var states []string
-	for _, u := range units {
-		states = append(states, u.String())
-	}
+	states := xslices.Map(units, affectedUnit.String)
 	return fmt.Sprintf("%s while %s: %s",
 		e, shortlist.JoinWith(states, maxListed, ", "), shortlist.JoinWith(units[0].effects, maxListed, "; "))
 }

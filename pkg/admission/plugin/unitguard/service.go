@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -45,10 +46,7 @@ func (g *Plugin) validateOutOfService(ctx context.Context, a admission.Attribute
 // useByRun describes the first equipment that a run has started at a device, or returns "".
 func (g *Plugin) useByRun(ctx context.Context, module types.NamespacedName) (string, error) {
 	users := g.index.Users(module)
-	var names []string
-	for _, controlModule := range users {
-		names = append(names, controlModule.Spec.UnitRef.Name)
-	}
+	names := xslices.Map(users, func(controlModule *v1alpha1.ControlModule) string { return controlModule.Spec.UnitRef.Name })
 	slices.Sort(names)
 	names = slices.Compact(names)
 	units, err := g.readUnits(ctx, module.Namespace, names)

@@ -12,7 +12,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/klog/v2"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
@@ -184,7 +183,7 @@ func (o Objects) DeletePod(ctx context.Context, pod *corev1.Pod, reason string) 
 
 // ForceDeletePod is like DeletePod, but does not wait for the kubelet.
 func (o Objects) ForceDeletePod(ctx context.Context, pod *corev1.Pod, reason string) error {
-	return o.deletePod(ctx, pod, reason, metav1.DeleteOptions{GracePeriodSeconds: ptr.To[int64](0)})
+	return o.deletePod(ctx, pod, reason, metav1.DeleteOptions{GracePeriodSeconds: new(int64(0))})
 }
 
 func (o Objects) deletePod(ctx context.Context, pod *corev1.Pod, reason string, options metav1.DeleteOptions) error {

@@ -1,6 +1,7 @@
 package hostpods
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -81,12 +82,9 @@ func Updated(have, want *corev1.Pod) bool {
 	if have.DeletionTimestamp != nil || !SameSpec(have, want) {
 		return false
 	}
-	for _, condition := range have.Status.Conditions {
-		if condition.Type == corev1.PodReady {
-			return condition.Status == corev1.ConditionTrue
-		}
-	}
-	return false
+	return slices.ContainsFunc(have.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+	})
 }
 
 // SameSpec reports whether two pods were built with the same spec.

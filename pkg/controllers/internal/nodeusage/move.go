@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/siderolabs/gen/xslices"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -79,13 +80,7 @@ func addressesToTest(active []activeUnit, probe *corev1.Pod) []string {
 
 // modulesOn returns the IOModules of the Unit that a probe monitors.
 func (u activeUnit) modulesOn(probe *corev1.Pod) []*v1alpha1.IOModule {
-	var modules []*v1alpha1.IOModule
-	for _, module := range u.modules {
-		if module.Status.ProbePodName == probe.Name {
-			modules = append(modules, module)
-		}
-	}
-	return modules
+	return xslices.Filter(u.modules, func(module *v1alpha1.IOModule) bool { return module.Status.ProbePodName == probe.Name })
 }
 
 // mayBeReachable is false for a device that is known to be down. Such a device places no demands on the next node of its probe, because a

@@ -2,17 +2,15 @@ package devicescan
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net"
 	"strconv"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
@@ -36,14 +34,13 @@ func (c *Controller) advance(
 	if err != nil {
 		return 0, err
 	}
-	sum := sha256.Sum256(config)
 	want := podspec.Build(podspec.Pod{
 		Namespace:    scan.Namespace,
 		Name:         PodName,
 		Kind:         podspec.Scan,
 		Image:        c.Image,
 		Template:     c.Template,
-		ConfigHash:   hex.EncodeToString(sum[:]),
+		ConfigHash:   podspec.ConfigHash(config),
 		NodeSelector: scan.Spec.NodeSelector,
 		Owner:        hostpods.Owner("DeviceScan", scan),
 	})
@@ -148,10 +145,7 @@ func (c *Controller) start(
 	}
 	_, unownedConfig, err := c.objects.EnsureConfigMap(ctx, scan.Namespace, PodName, configMap, func(configMap *corev1.ConfigMap) {
 		configMap.Data = map[string]string{podspec.ConfigKey: config}
-		if configMap.Labels == nil {
-			configMap.Labels = map[string]string{}
-		}
-		maps.Copy(configMap.Labels, podspec.Labels(podspec.Scan))
+		configMap.Labels = labels.Merge(configMap.Labels, podspec.Labels(podspec.Scan))
 		configMap.OwnerReferences = want.OwnerReferences
 	})
 	if err != nil {

@@ -18,9 +18,7 @@ import (
 // record writes the progress of a scan into its status. used is the number of endpoints that it does not ask.
 func (c *Controller) record(status *v1alpha1.DeviceScanStatus, result *probeapi.Scan, used int) {
 	now := new(metav1.NewTime(c.Clock.Now()))
-	if status.StartedAt == nil {
-		status.StartedAt = now
-	}
+	status.StartedAt = cmp.Or(status.StartedAt, now)
 	status.Phase = v1alpha1.ScanRunning
 	status.Message = notice.Bounded(result.Message)
 	status.Tried = result.Tried

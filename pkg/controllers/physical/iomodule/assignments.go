@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/apimachinery/pkg/types"
 )
 
@@ -92,9 +93,7 @@ func (a *assignments) modulesOf(probe types.NamespacedName) []types.NamespacedNa
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	names := a.probes[probe].modules
-	keys := make([]types.NamespacedName, len(names))
-	for i, name := range names {
-		keys[i] = types.NamespacedName{Namespace: probe.Namespace, Name: name}
-	}
-	return keys
+	return xslices.Map(names, func(name string) types.NamespacedName {
+		return types.NamespacedName{Namespace: probe.Namespace, Name: name}
+	})
 }

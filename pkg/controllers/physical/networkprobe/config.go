@@ -2,13 +2,12 @@ package networkprobe
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig/configfile"
@@ -30,10 +29,7 @@ func encodeEntry(module *v1alpha1.IOModule) ([]byte, error) {
 
 // boundNamespaces returns the OPC UA namespaces of an IOModule's baseline. A probe needs no other part of it.
 func boundNamespaces(module *v1alpha1.IOModule) []string {
-	if module.Status.Baseline == nil {
-		return nil
-	}
-	return module.Status.Baseline.Namespaces
+	return ptr.Deref(module.Status.Baseline, v1alpha1.DeviceBaseline{}).Namespaces
 }
 
 // Fits returns the size of an IOModule in the config file, and whether it fits.
@@ -66,11 +62,6 @@ func encodeConfig(entries [][]byte, profiles configfile.Profiles) ([]byte, error
 	file.Write(encoded)
 	file.WriteString("}\n")
 	return file.Bytes(), err
-}
-
-func configHash(config []byte) string {
-	sum := sha256.Sum256(config)
-	return hex.EncodeToString(sum[:])
 }
 
 // ListedModules returns the names of the IOModules in a probe's ConfigMap. It returns none if the ConfigMap is invalid; then the next

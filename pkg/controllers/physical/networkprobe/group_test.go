@@ -81,7 +81,7 @@ func TestConfigIsDeterministicAndReadable(t *testing.T) {
 	require.NoError(t, err)
 	read, err := ioprobe.ParseConfig(config)
 	require.NoError(t, err)
-	assert.Equal(t, configHash(config), read.Hash)
+	assert.Equal(t, podspec.ConfigHash(config), read.Hash)
 	require.Len(t, read.Modules, 2)
 	require.Equal(t, "flow", read.Modules[0].Name)
 	require.Equal(t, "pressure", read.Modules[1].Name)

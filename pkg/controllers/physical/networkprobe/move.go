@@ -81,7 +81,7 @@ func (c *Controller) checkingImagePod(configMap *corev1.ConfigMap, want *corev1.
 	podspec.SetSize(pod, c.Template, podspec.Smallest)
 	if len(devices) > 0 {
 		pod.Spec.Containers[0].Args = append([]string{"reach"}, devices...)
-		pod.Annotations[devicesAnnotation] = configHash([]byte(strings.Join(devices, ",")))
+		pod.Annotations[devicesAnnotation] = podspec.ConfigHash([]byte(strings.Join(devices, ",")))
 	}
 	return pod
 }

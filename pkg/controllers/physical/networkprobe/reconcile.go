@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -82,11 +83,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 }
 
 func byName[T metav1.Object](objects []T) map[string]T {
-	named := make(map[string]T, len(objects))
-	for _, object := range objects {
-		named[object.GetName()] = object
-	}
-	return named
+	return xslices.ToMap(objects, func(object T) (string, T) { return object.GetName(), object })
 }
 
 // losses returns the number of IOModules that a ConfigMap lists and its shard no longer has.
@@ -159,7 +156,7 @@ func (c *Controller) wantedPod(namespace string, s shard) *corev1.Pod {
 		Image:        c.Image,
 		Size:         s.load.Size(),
 		Template:     c.Template,
-		ConfigHash:   configHash(s.config),
+		ConfigHash:   podspec.ConfigHash(s.config),
 		NodeSelector: s.selector,
 		NodeName:     NodeOf(s.controller),
 	}
@@ -173,10 +170,7 @@ func (c *Controller) wantedPod(namespace string, s shard) *corev1.Pod {
 func (s *shard) fillConfigMap(configMap *corev1.ConfigMap) {
 	configMap.Data = map[string]string{podspec.ConfigKey: string(s.config)}
 	configMap.BinaryData = nil
-	if configMap.Labels == nil {
-		configMap.Labels = map[string]string{}
-	}
-	maps.Copy(configMap.Labels, podspec.Labels(s.kind()))
+	configMap.Labels = labels.Merge(configMap.Labels, podspec.Labels(s.kind()))
 	if s.controller == nil {
 		metav1.SetMetaDataAnnotation(&configMap.ObjectMeta, SelectorAnnotation, labels.Set(s.selector).String())
 		return

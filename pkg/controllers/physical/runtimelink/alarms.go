@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
@@ -53,10 +54,7 @@ func StoredAlarms(
 		for _, module := range modulesOf(unit) {
 			found = append(found, alarmsOf(keyOf(unit.Namespace, isa18.KindIOModule, module))...)
 		}
-		var stored []runtimeapi.StoredAlarm
-		for _, alarm := range found {
-			stored = append(stored, storedAlarm(alarm))
-		}
+		stored := xslices.Map(found, storedAlarm)
 		slices.SortFunc(stored, func(a, b runtimeapi.StoredAlarm) int { return strings.Compare(a.AlarmName, b.AlarmName) })
 		return slices.CompactFunc(stored, func(a, b runtimeapi.StoredAlarm) bool { return a.AlarmName == b.AlarmName }), synced
 	}

@@ -1,8 +1,10 @@
 package unitruntime
 
 import (
+	"github.com/siderolabs/gen/xslices"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
 )
@@ -16,10 +18,7 @@ func (s podPlan) avoidUnresponsiveNodes(pod *corev1.Pod) {
 	if len(s.Unresponsive) == 0 {
 		return
 	}
-	var nodes []string
-	for _, uid := range s.Unresponsive {
-		nodes = append(nodes, s.pod(uid).Spec.NodeName)
-	}
+	nodes := xslices.Map(s.Unresponsive, func(uid types.UID) string { return s.pod(uid).Spec.NodeName })
 	hostpods.Prefer(pod, hostpods.NotOn(nodes...))
 	// s.Slow is an earlier replacement pod that has not responded in time. It keeps trying on its node while the new pod starts, so the new
 	// pod is useful only on a different node.

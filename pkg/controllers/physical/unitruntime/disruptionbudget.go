@@ -10,7 +10,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/klog/v2"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hostpods"
@@ -52,7 +51,7 @@ func (c *Controller) ensureBudget(ctx context.Context, key types.NamespacedName,
 				MinAvailable: new(intstr.FromInt32(1)),
 				Selector:     &metav1.LabelSelector{MatchLabels: map[string]string{podspec.UnitUIDLabel: string(unit.UID)}},
 				// Allow the eviction of a runtime that is not ready, because it protects no equipment.
-				UnhealthyPodEvictionPolicy: ptr.To(policyv1.AlwaysAllow),
+				UnhealthyPodEvictionPolicy: new(policyv1.AlwaysAllow),
 			},
 		}
 		budget.Labels[podspec.InstallationLabel] = installation

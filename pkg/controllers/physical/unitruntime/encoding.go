@@ -3,8 +3,6 @@ package unitruntime
 import (
 	"bytes"
 	"compress/gzip"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -83,10 +81,4 @@ func contentIn(configMap *corev1.ConfigMap) content {
 	}
 	file.Modules = slices.DeleteFunc(file.Modules, func(m configfile.RuntimeModule) bool { return m.Spec == nil })
 	return file
-}
-
-// configHash returns the hash that the runtime reports when it has loaded the file.
-func configHash(file []byte) string {
-	sum := sha256.Sum256(file)
-	return hex.EncodeToString(sum[:])
 }

@@ -86,7 +86,7 @@ func describeTags(names []string) string {
 // writtenByServer reports whether the file in a ConfigMap still matches the hash that the server stored with it. A file that a user has
 // edited does not, and is not trusted as the previous hold plan.
 func writtenByServer(configMap *corev1.ConfigMap) bool {
-	return configMap.Annotations[podspec.ConfigHashAnnotation] == configHash(fileIn(configMap))
+	return configMap.Annotations[podspec.ConfigHashAnnotation] == podspec.ConfigHash(fileIn(configMap))
 }
 
 func (c content) holdPlan() plantconfig.HoldPlan {

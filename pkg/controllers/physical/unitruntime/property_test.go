@@ -224,7 +224,7 @@ func (w *world) isRight() {
 	for _, pod := range pods.Items {
 		unit, _ := podspec.UnitOf(&pod)
 		have[unit] = fmt.Sprintf("of %s in zone %q", metav1.GetControllerOf(&pod).UID, pod.Spec.NodeSelector["zone"])
-		assert.Equal(p.t, configHash([]byte(p.config(unit))), pod.Annotations[podspec.ConfigHashAnnotation], "Unit %s", unit)
+		assert.Equal(p.t, podspec.ConfigHash([]byte(p.config(unit))), pod.Annotations[podspec.ConfigHashAnnotation], "Unit %s", unit)
 	}
 	want := map[string]string{}
 	for name, object := range p.known["units"] {

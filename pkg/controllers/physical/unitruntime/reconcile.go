@@ -3,12 +3,12 @@ package unitruntime
 import (
 	"context"
 	"errors"
-	"maps"
 	"time"
 	"unicode/utf8"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -125,7 +125,7 @@ func (c *Controller) ensureRuntime(
 	if err != nil || written == nil {
 		return 0, nil, err
 	}
-	metav1.SetMetaDataAnnotation(&want.ObjectMeta, podspec.ConfigHashAnnotation, configHash(config.file))
+	metav1.SetMetaDataAnnotation(&want.ObjectMeta, podspec.ConfigHashAnnotation, podspec.ConfigHash(config.file))
 	metav1.SetMetaDataAnnotation(&want.ObjectMeta, podspec.UnitAnnotation, unit.Name)
 	metav1.SetMetaDataLabel(&want.ObjectMeta, podspec.UnitUIDLabel, string(unit.UID))
 	after, podProblem, err := c.ensurePods(ctx, unit, plan, want)
@@ -172,11 +172,8 @@ func fillConfigMap(configMap *corev1.ConfigMap, unit *v1alpha1.Unit, file []byte
 	} else {
 		configMap.BinaryData = map[string][]byte{podspec.ConfigKey: file}
 	}
-	if configMap.Labels == nil {
-		configMap.Labels = map[string]string{}
-	}
-	maps.Copy(configMap.Labels, podspec.Labels(podspec.Unit))
+	configMap.Labels = labels.Merge(configMap.Labels, podspec.Labels(podspec.Unit))
 	metav1.SetMetaDataAnnotation(&configMap.ObjectMeta, podspec.UnitAnnotation, unit.Name)
-	metav1.SetMetaDataAnnotation(&configMap.ObjectMeta, podspec.ConfigHashAnnotation, configHash(file))
+	metav1.SetMetaDataAnnotation(&configMap.ObjectMeta, podspec.ConfigHashAnnotation, podspec.ConfigHash(file))
 	configMap.OwnerReferences = []metav1.OwnerReference{*hostpods.Owner("Unit", unit)}
 }

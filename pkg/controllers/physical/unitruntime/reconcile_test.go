@@ -53,7 +53,7 @@ func TestRuntimeLifecycle(t *testing.T) {
 	p.expect("new tags", "mixer", "update configmap unit-runtime-mixer", "patch pod unit-runtime-mixer")
 	again := p.pod("unit-runtime-mixer")
 	assert.Equal(t, pod.UID, again.UID, "want the same pod with the hash of the new config")
-	assert.Equal(t, configHash([]byte(p.config("mixer"))), again.Annotations[podspec.ConfigHashAnnotation])
+	assert.Equal(t, podspec.ConfigHash([]byte(p.config("mixer"))), again.Annotations[podspec.ConfigHashAnnotation])
 
 	moved := next(mixer, func(u *v1alpha1.Unit) { u.Spec.NodeSelector = map[string]string{"zone": "b"} })
 	p.put(moved)
@@ -133,7 +133,7 @@ func TestConfigHasTagsAndTheirModules(t *testing.T) {
 
 	is, err := runtimeconfig.Parse([]byte(want))
 	require.NoError(t, err, "config rejected by the runtime")
-	assert.Equal(t, configHash([]byte(want)), is.Hash, "config rejected by the runtime")
+	assert.Equal(t, podspec.ConfigHash([]byte(want)), is.Hash, "config rejected by the runtime")
 	assert.NoError(t, is.NotUnderstood, "config rejected by the runtime")
 	for _, tag := range is.Tags {
 		assert.Empty(t, tag.Problem, "tag %s/%s", tag.ControlModule, tag.Name)
@@ -339,12 +339,12 @@ func TestLargeConfigIsCompressed(t *testing.T) {
 	file := configMap.BinaryData[podspec.ConfigKey]
 	assert.Empty(t, configMap.Data)
 	require.LessOrEqual(t, len(file), MaxConfigBytes)
-	assert.Equal(t, configHash(file), p.pod("unit-runtime-mixer").Annotations[podspec.ConfigHashAnnotation])
+	assert.Equal(t, podspec.ConfigHash(file), p.pod("unit-runtime-mixer").Annotations[podspec.ConfigHashAnnotation])
 	is, err := runtimeconfig.Parse(file)
 	require.NoError(t, err, "config rejected by the runtime")
 	assert.Len(t, is.Tags, 20_000, "config rejected by the runtime")
 	assert.Len(t, is.Modules, 200, "config rejected by the runtime")
-	assert.Equal(t, configHash(file), is.Hash, "config rejected by the runtime")
+	assert.Equal(t, podspec.ConfigHash(file), is.Hash, "config rejected by the runtime")
 	t.Logf("20,000 tags need %d KiB, compressed %d KiB", len(textIn(configMap))>>10, len(file)>>10)
 
 	_, err = p.host.CoreV1().Pods(ns).Create(context.Background(), probeAt("192.0.2.100"), metav1.CreateOptions{})

@@ -190,12 +190,9 @@ func progressWithEtcd(intent *v1alpha1.ClusterBootstrap, asked []subject, withEt
 
 // haveCommonMember reports whether two machines list a common etcd member, which means that they are in the same etcd cluster.
 func haveCommonMember(a, b etcdReport) bool {
-	for _, member := range a.members {
-		if slices.ContainsFunc(b.members, func(other machine.EtcdMember) bool { return other.ID == member.ID }) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(a.members, func(member machine.EtcdMember) bool {
+		return slices.ContainsFunc(b.members, func(other machine.EtcdMember) bool { return other.ID == member.ID })
+	})
 }
 
 func names(reports []etcdReport) string {

@@ -157,9 +157,7 @@ func (c *Controller) writeResult(ctx context.Context, s *sweep, result Result) e
 }
 
 func discoveryOf(status *v1alpha1.TalosClusterStatus) *v1alpha1.DiscoveryStatus {
-	if status.Discovery == nil {
-		status.Discovery = &v1alpha1.DiscoveryStatus{}
-	}
+	status.Discovery = cmp.Or(status.Discovery, &v1alpha1.DiscoveryStatus{})
 	return status.Discovery
 }
 

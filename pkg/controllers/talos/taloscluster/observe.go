@@ -183,11 +183,7 @@ func previousOf(m *member, last, current *observedState) *member {
 		}
 		return previous.Status.Configuration.AppliedAt.Equal(m.Status.Configuration.AppliedAt)
 	})
-	if sameInstallation == nil {
-		return &member{}
-	}
-
-	return sameInstallation
+	return cmp.Or(sameInstallation, &member{})
 }
 
 // render renders the configuration of a machine, unless its sources are those of the previous observation.

@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
@@ -17,7 +18,7 @@ func (r *Runtime) newPublisher() *publish.Publisher {
 		Subscribe: func(tags []*config.Tag, handle func([]values.Change)) func() {
 			return r.store.Subscribe(tags, handle).Cancel
 		},
-		Unit: func() publish.Unit { return publish.Unit(r.outputs.UnitStatus()) },
+		Unit: func() outputs.UnitStatus { return r.outputs.UnitStatus() },
 	})
 }
 

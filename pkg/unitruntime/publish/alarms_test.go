@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
 )
 
@@ -103,7 +104,7 @@ func TestNewSubscriberGetsWholeFlood(t *testing.T) {
 func TestCauseAndRunArePublished(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.start()
-		s.setUnit(func(u *Unit) {
+		s.setUnit(func(u *outputs.UnitStatus) {
 			u.State = isa88.Held
 			u.Cause = runtimeapi.HoldCause{Cause: v1alpha1.HoldCauseDevice, Object: "press", Message: "press is Fault"}
 			u.RunID = "run-1"
@@ -130,7 +131,7 @@ func TestModeParametersAndFailedStopArePublished(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.start()
 		assert.Equal(t, "Automatic Good", s.history.Current("Mode"))
-		s.setUnit(func(u *Unit) {
+		s.setUnit(func(u *outputs.UnitStatus) {
 			u.Manual = true
 			u.Parameters = []v1alpha1.ParameterValue{{Name: "size", Value: 40}, {Name: "speed", Value: -0.5}}
 			u.StopFailed = true
@@ -158,7 +159,7 @@ func TestSafeStateIsTrueOnlyWithSafeWhen(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.start()
 		for observed, want := range map[string]string{"True": "SafeValues", "False": "False"} {
-			s.setUnit(func(u *Unit) {
+			s.setUnit(func(u *outputs.UnitStatus) {
 				u.SafeState = observed
 				u.HasSafeWhen = false
 			})

@@ -24,6 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
@@ -57,7 +58,7 @@ type node struct {
 	handle  func([]values.Change)
 
 	mu      sync.Mutex
-	unit    Unit
+	unit    outputs.UnitStatus
 	secret  map[string]string
 	sockets []net.Conn
 }
@@ -128,7 +129,8 @@ func (s *site) start(tags ...string) {
 func (s *site) newNode() *node {
 	n := &node{
 		t: s.t, settings: v1alpha1.UnitPublish{Broker: "mqtt://" + brokerAddress, ProtocolVersion: s.version, Tags: []string{"*"}},
-		current: map[string]values.Change{}, unit: Unit{State: isa88.Running, InContact: true, IsActiveRuntime: true, HasSafeWhen: true},
+		current: map[string]values.Change{},
+		unit:    outputs.UnitStatus{State: isa88.Running, InContact: true, IsActiveRuntime: true, HasSafeWhen: true},
 	}
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
 		socket, err := s.network.Dial(ctx, network, brokerAddress)
@@ -138,7 +140,7 @@ func (s *site) newNode() *node {
 	n.Publisher = New(Options{
 		Network: Network{Dial: dial, Credentials: n.readSecret}, Namespace: "site-a", Subscribe: n.subscribe, Changes: &n.changes,
 		Clock: clock.RealClock{}, Registry: prometheus.NewRegistry(),
-		Unit: func() (u Unit) {
+		Unit: func() (u outputs.UnitStatus) {
 			n.with(func() { u = n.unit })
 			return u
 		},
@@ -167,7 +169,7 @@ func (n *node) readSecret(key string) (data []byte, err error) {
 	return nil, fs.ErrNotExist
 }
 
-func (n *node) setUnit(change func(*Unit)) {
+func (n *node) setUnit(change func(*outputs.UnitStatus)) {
 	n.with(func() { change(&n.unit) })
 	n.changes.Notify()
 	synctest.Wait()

@@ -18,56 +18,30 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/config"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
 
 const (
 	// checkPeriod is how often the publisher checks the Unit and its link.
 	checkPeriod = 250 * time.Millisecond
-	// maxFencing limits how long Unit.Fencing can delay the connection to the broker.
+	// maxFencing limits how long UnitStatus.Fencing can delay the connection to the broker.
 	maxFencing = 30 * time.Second
 )
 
-// Unit is what the runtime knows about its Unit.
-type Unit struct {
-	// State is empty until the server has sent the first desired state.
-	State isa88.State
-	// HeldLocally is true if the runtime has begun a hold, and the server has not stored that hold yet.
-	HeldLocally bool
-	// InContact is true while the desired state from the server is recent.
-	InContact bool
-	// During a failover, a Unit can have two runtimes. IsActiveRuntime is true if this runtime is the one in charge. Fencing is true while
-	// the previous runtime may still write to the devices.
-	IsActiveRuntime, Fencing bool
-	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
-	SafeState string
-	// Cause is the first cause of the hold while the Unit is Holding or Held. RunID and BatchID name its run. All may be empty.
-	Cause          runtimeapi.HoldCause
-	RunID, BatchID string
-	// Manual is true in a manual run. Parameters are those of the run.
-	Manual     bool
-	Parameters []v1alpha1.ParameterValue
-	// StopFailed is true from the time that equipment has failed to stop, until a user sends CLEAR.
-	StopFailed bool
-	// HasSafeWhen is true if the Unit has spec.safeWhen: conditions that show that the equipment is safe, such as "the flow is 0".
-	HasSafeWhen bool
-}
-
-func (u Unit) mode() string {
+func modeOf(u outputs.UnitStatus) string {
 	if u.Manual {
 		return "Manual"
 	}
 	return "Automatic"
 }
 
-// safeState returns the published SafeState. Without spec.safeWhen, "True" covers only the safe values, and does not show that the
+// safeStateOf returns the published SafeState. Without spec.safeWhen, "True" covers only the safe values, and does not show that the
 // equipment is safe. Consumers then get the weaker "SafeValues".
-func (u Unit) safeState() string {
+func safeStateOf(u outputs.UnitStatus) string {
 	if u.SafeState == "True" && !u.HasSafeWhen {
 		return "SafeValues"
 	}
@@ -90,7 +64,7 @@ type Options struct {
 	FirstBdSeq uint8
 	// Subscribe is values.Store.Subscribe. It returns the function that ends the subscription.
 	Subscribe func(tags []*config.Tag, handle func([]values.Change)) (cancel func())
-	Unit      func() Unit
+	Unit      func() outputs.UnitStatus
 	// Changes is notified when the Unit changes. The publisher notifies it when its status changes.
 	Changes  *notify.Broadcaster
 	Clock    clock.Clock
@@ -160,7 +134,7 @@ func (p *Publisher) Apply(s *Selection) {
 
 // Observe records the state of the Unit for publication, and returns the state. The Publisher also calls Observe regularly, but can miss a
 // short-lived state between two calls.
-func (p *Publisher) Observe() Unit {
+func (p *Publisher) Observe() outputs.UnitStatus {
 	p.observeMu.Lock()
 	defer p.observeMu.Unlock()
 	u := p.options.Unit()
@@ -239,7 +213,7 @@ type supervisor struct {
 
 // updateLink stops a link whose target is no longer wanted. It starts a new link only after the old link has ended. The zero target means
 // that no link is wanted.
-func (s *supervisor) updateLink(wanted target, u Unit) {
+func (s *supervisor) updateLink(wanted target, u outputs.UnitStatus) {
 	if !u.IsActiveRuntime {
 		wanted = target{}
 	}
@@ -284,7 +258,7 @@ func (s *supervisor) discard() {
 	s.recorder.clear()
 }
 
-func (s *supervisor) updateStatus(selection *Selection, u Unit) {
+func (s *supervisor) updateStatus(selection *Selection, u outputs.UnitStatus) {
 	now := s.options.Clock.Now()
 	if dropped := s.recorder.counts().Dropped; dropped != s.dropped {
 		s.dropped = dropped

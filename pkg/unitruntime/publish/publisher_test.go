@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 )
@@ -79,7 +80,9 @@ func TestStateIsUncertainWithoutTheServer(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.start()
 		assert.Equal(t, "Running Good", s.history.Current("State"))
-		s.setUnit(func(u *Unit) { *u = Unit{State: isa88.Holding, HeldLocally: true, IsActiveRuntime: true} })
+		s.setUnit(func(u *outputs.UnitStatus) {
+			*u = outputs.UnitStatus{State: isa88.Holding, HeldLocally: true, IsActiveRuntime: true}
+		})
 		after(time.Second)
 		assert.Equal(t, "Holding Uncertain", s.history.Current("State"))
 		assert.Equal(t, "true Good", s.history.Current("HeldByRuntime"))
@@ -106,12 +109,12 @@ func TestSafeStateIsPublishedWithoutNotification(t *testing.T) {
 func TestSafeStateEndsWithItsRuntime(t *testing.T) {
 	for name, end := range map[string]func(*site){
 		"stop":        func(s *site) { s.Stop() },
-		"replacement": func(s *site) { s.setUnit(func(u *Unit) { u.IsActiveRuntime = false }) },
+		"replacement": func(s *site) { s.setUnit(func(u *outputs.UnitStatus) { u.IsActiveRuntime = false }) },
 		"lost socket": func(s *site) { s.with(func() { _ = s.sockets[0].Close() }) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBothFormats(t, func(t *testing.T, s *site) {
-				s.setUnit(func(u *Unit) { u.SafeState = "True" })
+				s.setUnit(func(u *outputs.UnitStatus) { u.SafeState = "True" })
 				s.start()
 				require.Equal(t, "True Good", s.history.Current("SafeState"))
 				end(s)
@@ -386,7 +389,7 @@ func TestSwitchoverHasOneSessionAndNoLoss(t *testing.T) {
 		s.start("pump/speed")
 		next := s.newNode()
 		next.settings = s.settings
-		next.setUnit(func(u *Unit) { u.IsActiveRuntime = false })
+		next.setUnit(func(u *outputs.UnitStatus) { u.IsActiveRuntime = false })
 		next.apply("pump/speed")
 		count := func(first, last int) {
 			for number := first; number <= last; number++ {
@@ -396,12 +399,12 @@ func TestSwitchoverHasOneSessionAndNoLoss(t *testing.T) {
 			}
 		}
 		count(1, 100)
-		next.setUnit(func(u *Unit) {
-			*u = Unit{State: isa88.Running, InContact: true, IsActiveRuntime: true, Fencing: true}
+		next.setUnit(func(u *outputs.UnitStatus) {
+			*u = outputs.UnitStatus{State: isa88.Running, InContact: true, IsActiveRuntime: true, Fencing: true}
 		})
 		assert.Zero(t, next.dials())
-		s.setUnit(func(u *Unit) { u.IsActiveRuntime = false })
-		next.setUnit(func(u *Unit) { u.Fencing = false })
+		s.setUnit(func(u *outputs.UnitStatus) { u.IsActiveRuntime = false })
+		next.setUnit(func(u *outputs.UnitStatus) { u.Fencing = false })
 		count(101, 200)
 		after(time.Minute)
 		assert.Equal(t, numbers(0, 200), s.texts("pump/speed"))
@@ -414,7 +417,7 @@ func TestSwitchoverHasOneSessionAndNoLoss(t *testing.T) {
 func TestReplacedRuntimeWithoutServerDoesNotFight(t *testing.T) {
 	bubbleIn(t, v1alpha1.MQTTVersion5, func(t *testing.T, s *site) {
 		s.start()
-		s.setUnit(func(u *Unit) { u.InContact = false })
+		s.setUnit(func(u *outputs.UnitStatus) { u.InContact = false })
 		next := s.newNode()
 		next.apply()
 		after(time.Hour)
@@ -422,7 +425,7 @@ func TestReplacedRuntimeWithoutServerDoesNotFight(t *testing.T) {
 		assert.Equal(t, v1alpha1.ReasonSessionTakenOver, s.reason())
 
 		next.Stop()
-		s.setUnit(func(u *Unit) { u.InContact = true })
+		s.setUnit(func(u *outputs.UnitStatus) { u.InContact = true })
 		after(5 * time.Second)
 		assert.Equal(t, v1alpha1.ReasonBrokerConnected, s.reason(), "the server confirms that it is the active runtime")
 	})
@@ -432,7 +435,7 @@ func TestReplacedRuntimeWithoutServerDoesNotFight(t *testing.T) {
 func TestReplacedRuntimeRarelyReturnsIn311(t *testing.T) {
 	bubbleIn(t, v1alpha1.MQTTVersion311, func(t *testing.T, s *site) {
 		s.start()
-		s.setUnit(func(u *Unit) { u.InContact = false })
+		s.setUnit(func(u *outputs.UnitStatus) { u.InContact = false })
 		next := s.newNode()
 		next.apply()
 		after(10 * time.Minute)
@@ -447,10 +450,12 @@ func TestReplacedRuntimeRarelyReturnsIn311(t *testing.T) {
 func TestFailoverDoesNotWaitForever(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.start()
-		s.setUnit(func(u *Unit) { u.InContact = false })
+		s.setUnit(func(u *outputs.UnitStatus) { u.InContact = false })
 		next := s.newNode()
 		next.settings = s.settings
-		next.setUnit(func(u *Unit) { *u = Unit{State: isa88.Held, InContact: true, IsActiveRuntime: true, Fencing: true} })
+		next.setUnit(func(u *outputs.UnitStatus) {
+			*u = outputs.UnitStatus{State: isa88.Held, InContact: true, IsActiveRuntime: true, Fencing: true}
+		})
 		next.apply()
 		after(maxFencing - time.Second)
 		assert.Zero(t, next.dials())

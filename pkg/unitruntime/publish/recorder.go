@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/queue"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/values"
 	"github.com/fieldplane/fieldplane/pkg/util/texts"
@@ -175,7 +176,7 @@ func (r *recorder) record(changes []values.Change) {
 }
 
 // recordUnit records the state of the Unit.
-func (r *recorder) recordUnit(u Unit) {
+func (r *recorder) recordUnit(u outputs.UnitStatus) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.clock.Now().UnixMilli()
@@ -201,12 +202,12 @@ func (r *recorder) recordUnit(u Unit) {
 	noteText(causeMessageIndex, u.Cause.Message)
 	noteText(runIndex, u.RunID)
 	noteText(batchIndex, u.BatchID)
-	noteText(modeIndex, u.mode())
+	noteText(modeIndex, modeOf(u))
 	noteText(parametersIndex, parametersAsJSON(u.Parameters))
 	r.note(stateIndex, &state)
 	noteBool(heldLocallyIndex, u.HeldLocally)
 	noteBool(stopFailedIndex, u.StopFailed)
-	noteText(safeStateIndex, u.safeState())
+	noteText(safeStateIndex, safeStateOf(u))
 }
 
 func (r *recorder) setActiveRuntime(isActiveRuntime bool) {

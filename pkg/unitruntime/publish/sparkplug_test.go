@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
+	"github.com/fieldplane/fieldplane/pkg/unitruntime/outputs"
 	"github.com/fieldplane/fieldplane/pkg/unitruntime/publish/mqtttest"
 )
 
@@ -187,7 +188,7 @@ func TestRestartsOfPrimaryHostCauseNoLongPause(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.settings.PrimaryHost = "scada"
 		s.start()
-		s.setUnit(func(u *Unit) { u.InContact = false })
+		s.setUnit(func(u *outputs.UnitStatus) { u.InContact = false })
 		for range 10 {
 			s.broker.Publish("spBv1.0/STATE/scada", []byte(`{"online":true}`), true)
 			after(maxPause + 2*time.Second)

@@ -26,3 +26,14 @@ const MaxBypassReminders = 2
 func BypassWarning(interlock, values string) string {
 	return interlock + " is bypassed, and its condition is still true: " + values
 }
+
+// FailedSequence returns the Unit's last sequence if it is a failed hold, stop, abort or complete sequence, or else nil. It ignores
+// other sequences, because their failure holds the Unit, and users already see it as the cause of that hold.
+func FailedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
+	sequence := unit.Status.Sequence
+	failed := sequence != nil && sequence.Phase == v1alpha1.SequenceFailed
+	if failed && sequence.Name.EndsWithSafeValues() {
+		return sequence
+	}
+	return nil
+}

@@ -68,7 +68,7 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 	if running := frontend.RunningSequence(unit); running != nil {
 		add("Sequence", running.Describe(), terminal.Plain)
 	}
-	if failed := FailedSequence(unit); failed != nil && !isCause(v1alpha1.HoldCauseSequence, string(failed.Name)) {
+	if failed := plantconfig.FailedSequence(unit); failed != nil && !isCause(v1alpha1.HoldCauseSequence, string(failed.Name)) {
 		add("Sequence", failed.Describe(), terminal.Alarm)
 	}
 	if unresolved := frontend.UnresolvedReferences(unit); unresolved != nil {

@@ -119,7 +119,7 @@ func (c *unitCommand) warnIfUnsafe(unit *v1alpha1.Unit) {
 // unless the equipment is safe.
 func (c *unitCommand) reportSafeState(unit *v1alpha1.Unit, safe *metav1.Condition) error {
 	c.safeState = frontend.SafeStateLabel(unit)
-	if failed := FailedSequence(unit); failed != nil {
+	if failed := plantconfig.FailedSequence(unit); failed != nil {
 		c.Warn("the %s. %s", failed.Describe(), CheckAfterSequence)
 	}
 	problem := fmt.Sprintf("the Unit is %s, but %s", frontend.OrUnknown(string(unit.Status.State)), describeSafeState(unit))

@@ -8,17 +8,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
 )
 
-// FailedSequence returns the Unit's last sequence if it is a failed hold, stop, abort or complete sequence, or else nil. It ignores
-// other sequences, because their failure holds the Unit and is already shown as the cause of that hold.
-func FailedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
-	sequence := unit.Status.Sequence
-	failed := sequence != nil && sequence.Phase == v1alpha1.SequenceFailed
-	if !failed || !sequence.Name.EndsWithSafeValues() {
-		return nil
-	}
-	return sequence
-}
-
 // sequences returns the sequences that can run until the command has reached its state.
 func (c *unitCommand) sequences() []v1alpha1.SequenceName {
 	// With --manual, the Unit changes its state without a sequence.

@@ -49,7 +49,7 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	if frontend.FindCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
 		rank = RankAlarm
 	}
-	if frontend.Unsafe(unit) != nil || FailedSequence(unit) != nil {
+	if frontend.Unsafe(unit) != nil || plantconfig.FailedSequence(unit) != nil {
 		rank = RankAlarm
 		urgent = true
 	}

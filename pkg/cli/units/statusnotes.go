@@ -63,7 +63,7 @@ func stateNotes(unit *v1alpha1.Unit, now time.Time) (notes []string) {
 	if running := frontend.RunningSequence(unit); running != nil {
 		notes = append(notes, fmt.Sprintf("step %d of %d", running.Step, running.Steps))
 	}
-	if failed := FailedSequence(unit); failed != nil {
+	if failed := plantconfig.FailedSequence(unit); failed != nil {
 		notes = append(notes, string(failed.Name)+" sequence failed")
 	}
 	return notes

@@ -52,7 +52,7 @@ func (e *evaluation) addHeld(unit *v1alpha1.Unit) {
 		f.summary = summarizeTrip(unit, trips[0])
 		f.instruction = cmp.Or(plantconfig.AdvisedSteps(unit), "Remove the cause.")
 		f.details = describeTrips(trips)
-	case hasAutomaticCause(&hold) && failedSequence(unit) != nil:
+	case hasAutomaticCause(&hold) && plantconfig.FailedSequence(unit) != nil:
 		// A sequence that should bring the Unit to rest has failed. Held suppresses the alarm SequenceFailed, so keep Held active.
 		// Otherwise the same incident would raise a second Alarm when the hold ends.
 		f.summary = summarize(title(unit), "NAME was held, and may have missed steps")

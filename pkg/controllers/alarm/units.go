@@ -119,19 +119,8 @@ func instructionIfNotSafe(unit *v1alpha1.Unit, safe *metav1.Condition) string {
 	}
 }
 
-// failedSequence returns the Unit's hold, stop, abort or complete sequence if it has failed, and otherwise nil. The other sequences need no
-// alarm of their own, because their failure holds the Unit, which raises the Held alarm.
-func failedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
-	sequence := unit.Status.Sequence
-	failed := sequence != nil && sequence.Phase == v1alpha1.SequenceFailed
-	if failed && sequence.Name.EndsWithSafeValues() {
-		return sequence
-	}
-	return nil
-}
-
 func (e *evaluation) addSequence(unit *v1alpha1.Unit) {
-	if sequence := failedSequence(unit); sequence != nil {
+	if sequence := plantconfig.FailedSequence(unit); sequence != nil {
 		e.raise(ofUnit(unit, v1alpha1.ReasonSequenceFailed), finding{
 			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The "+string(sequence.Name)+" sequence of NAME has failed"),
 			instruction: checkSteps, details: notice.Sentence(sequence.Describe()), since: timeOf(sequence.ChangedAt),

@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/device/reading"
@@ -119,19 +121,11 @@ func asReader[A any](ctx context.Context, s *supervisor, do func(context.Context
 }
 
 func (p *Probe) readForClient(ctx context.Context, to probeapi.Target, channels []probeapi.Channel) ([]probeapi.Sample, error) {
-	driverChannels := make([]driver.Channel, len(channels))
-	for i, c := range channels {
-		driverChannels[i] = c.Driver()
-	}
-	samples, err := p.readDevice(ctx, to, driverChannels)
+	samples, err := p.readDevice(ctx, to, xslices.Map(channels, probeapi.Channel.Driver))
 	if err != nil {
 		return nil, err
 	}
-	results := make([]probeapi.Sample, len(samples))
-	for i, sample := range samples {
-		results[i] = probeapi.SampleOf(sample)
-	}
-	return results, nil
+	return xslices.Map(samples, probeapi.SampleOf), nil
 }
 
 // readValues reads the current values for a user who lists the channels of a device.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -125,9 +126,5 @@ func (c Channels) nearest(name string) []string {
 		candidates = append(candidates, candidate{declared, typo.Similarity(declared, name)})
 	}
 	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Or(b.similarity-a.similarity, len(a.name)-len(b.name)) })
-	var names []string
-	for _, candidate := range candidates[:min(len(candidates), 3)] {
-		names = append(names, candidate.name)
-	}
-	return names
+	return xslices.Map(candidates[:min(len(candidates), 3)], func(c candidate) string { return c.name })
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -56,11 +57,7 @@ func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field
 
 // Messages returns the text of each error.
 func Messages(errs field.ErrorList) []string {
-	var messages []string
-	for _, err := range errs {
-		messages = append(messages, err.Error())
-	}
-	return messages
+	return xslices.Map(errs, (*field.Error).Error)
 }
 
 // tagNames returns the names of the tags of each ControlModule, including those of tagsFrom.

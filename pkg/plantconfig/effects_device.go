@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/siderolabs/gen/xslices"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -142,9 +143,5 @@ func modulesOfTag(c *v1alpha1.ControlModule, name string) []string {
 	if i := slices.IndexFunc(c.Spec.Tags, func(tag v1alpha1.Tag) bool { return tag.Name == name }); i >= 0 {
 		return []string{c.Spec.Tags[i].IOModuleRef.Name}
 	}
-	var modules []string
-	for _, source := range c.Spec.TagsFrom {
-		modules = append(modules, source.IOModuleRef.Name)
-	}
-	return modules
+	return xslices.Map(c.Spec.TagsFrom, func(source v1alpha1.TagSource) string { return source.IOModuleRef.Name })
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/siderolabs/gen/xslices"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -228,11 +229,8 @@ func (x *Index) updateOutputs(change *Change, controlModules map[types.Namespace
 
 // keysIn returns the sorted keys for names in a namespace, without duplicates.
 func keysIn(namespace string, names []string) []types.NamespacedName {
-	var keys []types.NamespacedName
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		keys = append(keys, types.NamespacedName{Namespace: namespace, Name: name})
-	}
-	return keys
+	unique := slices.Compact(slices.Sorted(slices.Values(names)))
+	return xslices.Map(unique, func(name string) types.NamespacedName { return types.NamespacedName{Namespace: namespace, Name: name} })
 }
 
 func unitOf(controlModule *v1alpha1.ControlModule) types.NamespacedName {

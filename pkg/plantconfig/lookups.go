@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/siderolabs/gen/xslices"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -25,19 +26,13 @@ func (x *Index) ModulesOf(unit types.NamespacedName) []string {
 func (x *Index) UnitsOf(module types.NamespacedName) []types.NamespacedName {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	var names []string
-	for _, user := range x.users[module] {
-		names = append(names, user.Spec.UnitRef.Name)
-	}
+	names := xslices.Map(x.users[module], func(user *member) string { return user.Spec.UnitRef.Name })
 	return keysIn(module.Namespace, names)
 }
 
 // ControlModulesOf returns the ControlModules of a Unit, sorted by name.
 func (x *Index) ControlModulesOf(unit types.NamespacedName) []*v1alpha1.ControlModule {
-	var controlModules []*v1alpha1.ControlModule
-	for _, m := range x.membersOf(unit) {
-		controlModules = append(controlModules, m.ControlModule)
-	}
+	controlModules := xslices.Map(x.membersOf(unit), func(m member) *v1alpha1.ControlModule { return m.ControlModule })
 	slices.SortFunc(controlModules, byControlModuleName)
 	return controlModules
 }
@@ -75,11 +70,7 @@ func (x *Index) TagCount(unit types.NamespacedName) int {
 func (x *Index) membersOf(unit types.NamespacedName) []member {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	members := make([]member, len(x.members[unit]))
-	for i, m := range x.members[unit] {
-		members[i] = *m
-	}
-	return members
+	return xslices.Map(x.members[unit], func(m *member) member { return *m })
 }
 
 // Users returns the ControlModules that use an IOModule, sorted by name.

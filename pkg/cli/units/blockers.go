@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/frontend"
@@ -117,10 +119,7 @@ func (c *unitCommand) warnOfRecord(record *v1alpha1.UnitCommandRecord) {
 	if len(record.Blockers) == 0 {
 		return
 	}
-	var names []string
-	for _, blocker := range record.Blockers {
-		names = append(names, strings.TrimSpace(blocker.Object+" "+blocker.Reason))
-	}
+	names := xslices.Map(record.Blockers, func(b v1alpha1.UnitBlocker) string { return strings.TrimSpace(b.Object + " " + b.Reason) })
 	list := shortlist.AndMore(strings.Join(names, ", "), int(record.BlockerCount)-len(names))
 	c.Warn("recorded as ignored: %s", list)
 }

@@ -2,6 +2,7 @@
 package caches
 
 import (
+	"github.com/siderolabs/gen/xslices"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -92,10 +93,6 @@ func (c Cache[T]) MultiIndex(name string, keysOf func(T) []string) func(string) 
 	_ = c.GetIndexer().AddIndexers(cache.Indexers{name: func(item any) ([]string, error) { return keysOf(item.(T)), nil }})
 	return func(key string) []T {
 		items, _ := c.GetIndexer().ByIndex(name, key)
-		objects := make([]T, len(items))
-		for i, item := range items {
-			objects[i] = item.(T)
-		}
-		return objects
+		return xslices.Map(items, func(item any) T { return item.(T) })
 	}
 }

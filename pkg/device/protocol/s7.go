@@ -142,10 +142,7 @@ func s7TSAPs(spec *v1alpha1.IOModuleSpec) (local, remote s7.TSAP) {
 // s7Position returns the byte of the remote TSAP that has rack and slot. Slots 0 and 1 of rack 0 are the same CPU.
 func s7Position(spec *v1alpha1.IOModuleSpec) string {
 	_, remote := s7TSAPs(spec)
-	rackAndSlot := byte(remote)
-	if rackAndSlot == 0 {
-		rackAndSlot = 1
-	}
+	rackAndSlot := cmp.Or(byte(remote), 1)
 	return fmt.Sprint(rackAndSlot)
 }
 

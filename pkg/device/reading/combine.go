@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
@@ -93,10 +95,7 @@ func (b Batch) groupsToCheck(samples []driver.Sample) [][]int {
 // readChecked reads some points between two reads of their related channels, and stores their samples in results. It returns the points
 // whose related channels have changed. Their samples are Bad.
 func (b Batch) readChecked(ctx context.Context, read Read, indices []int, results []driver.Sample) (changed []int, err error) {
-	points := make([]*Point, len(indices))
-	for n, i := range indices {
-		points[n] = b.points[i]
-	}
+	points := xslices.Map(indices, func(i int) *Point { return b.points[i] })
 	part := NewBatch(points)
 	before, samples, after, err := part.readThreeTimes(ctx, read)
 	if err != nil {

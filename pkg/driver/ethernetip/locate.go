@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/danomagnum/gologix"
+	"github.com/siderolabs/gen/xslices"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/address"
@@ -153,10 +154,7 @@ func (l *locatedValue) atOtherLocation() *locatedValue {
 
 // tryOtherLocations reads each value at its other location, and moves it there if the response confirms that location.
 func (d *device) tryOtherLocations(ctx context.Context, uncertain []*locatedValue, trialTimeout time.Duration) error {
-	var others []*locatedValue
-	for _, v := range uncertain {
-		others = append(others, v.atOtherLocation())
-	}
+	others := xslices.Map(uncertain, (*locatedValue).atOtherLocation)
 	if err := d.readTags(ctx, readsOf(others), trialTimeout); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/danomagnum/gologix"
+	"github.com/siderolabs/gen/xslices"
 )
 
 // A Multiple Service Packet ("packet") is one request that has the reads (services) of many tags. A device does not announce how many reads
@@ -80,10 +81,7 @@ func (e *endpoint) readBatch(ctx context.Context, remaining []*tagRead, deadline
 
 // sendPacket sends reads in one packet, and notices a device that ignores packets.
 func (e *endpoint) sendPacket(ctx context.Context, reads []*tagRead, deadline time.Time, isTrial bool) (reply, error) {
-	var requests [][]byte
-	for _, r := range reads {
-		requests = append(requests, r.request().encode())
-	}
+	requests := xslices.Map(reads, func(r *tagRead) []byte { return r.request().encode() })
 	response, err := e.connected(ctx,
 		request{service: gologix.CIPService_MultipleService, path: []byte(messageRouter), data: packServices(requests)}, deadline)
 	if err == nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/danomagnum/gologix"
+	"github.com/siderolabs/gen/xslices"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/address"
@@ -97,11 +98,7 @@ func (d *device) readPackets(ctx context.Context, locations []*tagRead) error {
 	return d.tracker.Read(ctx, backoff.Requests{
 		Count: len(packets),
 		Key: func(i int) string {
-			var paths []byte
-			for _, r := range packets[i] {
-				paths = append(paths, r.request().encode()...)
-			}
-			return string(paths)
+			return string(xslices.FlatMap(packets[i], func(r *tagRead) []byte { return r.request().encode() }))
 		},
 		Send: func(ctx context.Context, i int, trialTimeout time.Duration) error {
 			return d.locate(ctx, packets[i], trialTimeout)

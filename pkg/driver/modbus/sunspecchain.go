@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 )
 
@@ -211,9 +213,6 @@ func (m *models) String() string {
 	if len(m.found) == 0 {
 		return "none at all"
 	}
-	ids := make([]string, len(m.found))
-	for i, found := range m.found {
-		ids[i] = fmt.Sprint(found.id)
-	}
+	ids := xslices.Map(m.found, func(found model) string { return fmt.Sprint(found.id) })
 	return "the models " + strings.Join(ids, ", ")
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/goburrow/modbus"
+	"github.com/siderolabs/gen/xslices"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
@@ -127,10 +128,7 @@ func isUnknownFunction(err error) bool {
 // partlyOverwritten returns a declared channel that a write would change only partly, or nil.
 func (d *device) partlyOverwritten(r request) *declaredChannel {
 	channels := d.channels.parsed()
-	values := make([]address.Value, len(channels))
-	for i, c := range channels {
-		values[i] = c.request.Value
-	}
+	values := xslices.Map(channels, func(c declaredChannel) address.Value { return c.request.Value })
 	if i := r.PartlyOverwrites(values); i >= 0 {
 		return &channels[i]
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gopcua/opcua/ua"
+	"github.com/siderolabs/gen/xslices"
 )
 
 // Nodes and references for browsing (OPC 10000-5).
@@ -207,10 +208,7 @@ func (b *browser) browseOnce(ctx context.Context, nodes []nodeID, indices []int,
 		b.incomplete += len(indices)
 		return nil, nil
 	}
-	var parents []nodeID
-	for _, index := range indices {
-		parents = append(parents, nodes[index])
-	}
+	parents := xslices.Map(indices, func(index int) nodeID { return nodes[index] })
 	d, err := b.session.request(ctx, browseRequest(parents, ua.BrowseDescription{
 		BrowseDirection: ua.BrowseDirectionForward,
 		ReferenceTypeID: ua.NewTwoByteNodeID(referenceHierarchical),

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
@@ -50,11 +52,7 @@ func search(ctx context.Context, b *browser, limit int) (all []variable, truncat
 			if time.Now().After(until) || b.receivedBytes() > maxBrowsed {
 				return state.result(), true, nil
 			}
-			nodes := make([]nodeID, len(part))
-			for i, v := range part {
-				nodes[i] = v.node
-			}
-			references, err := b.references(ctx, nodes)
+			references, err := b.references(ctx, xslices.Map(part, func(v visit) nodeID { return v.node }))
 			if err != nil {
 				return nil, false, err
 			}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/gopcua/opcua/ua"
+	"github.com/siderolabs/gen/xslices"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
@@ -133,11 +134,7 @@ func (b *browser) readDefinitions(
 
 // resolveFieldTypes sets the built-in type of each field, and returns the data types of the fields that are structures themselves.
 func (b *browser) resolveFieldTypes(ctx context.Context, fields []*structureField) (nested []nodeID, err error) {
-	var types []nodeID
-	for _, f := range fields {
-		types = append(types, f.dataType)
-	}
-	builtins, err := b.builtins(ctx, types)
+	builtins, err := b.builtins(ctx, xslices.Map(fields, func(f *structureField) nodeID { return f.dataType }))
 	if err != nil {
 		return nil, err
 	}
@@ -360,10 +357,7 @@ func (d *structureDecoder) length(f structureField) int {
 
 // names returns the names of the first members for an error.
 func (t *structure) names() string {
-	var names []string
-	for _, f := range t.fields[:min(len(t.fields), maxNamed)] {
-		names = append(names, f.name)
-	}
+	names := xslices.Map(t.fields[:min(len(t.fields), maxNamed)], func(f structureField) string { return f.name })
 	slices.Sort(names)
 	if len(t.fields) > maxNamed {
 		names = append(names, "…")

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
@@ -17,10 +19,7 @@ import (
 // findControl sets e.control, preferably to the read of one value. If such a read works, it also tests the pause and the check of the
 // device. It returns false if there is nothing to read, or the device does not respond at all.
 func (e *diagnosis) findControl(ctx context.Context) bool {
-	var all []value
-	for _, group := range e.groups {
-		all = append(all, group.values...)
-	}
+	all := xslices.FlatMap(e.groups, func(group locatedGroup) []value { return group.values })
 	if len(all) == 0 {
 		return false
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
@@ -157,10 +159,7 @@ func (e *diagnosis) sendTwice(ctx context.Context, call func(context.Context) er
 // readOf returns a call that reads values, and records the duration and the refused addresses. The call stores the samples unless samples
 // is nil.
 func (e *diagnosis) readOf(values []value, samples *[]driver.Sample) func(context.Context) error {
-	channels := make([]driver.Channel, len(values))
-	for i, v := range values {
-		channels[i] = v.channel
-	}
+	channels := xslices.Map(values, func(v value) driver.Channel { return v.channel })
 	return func(ctx context.Context) error {
 		started := time.Now()
 		read, err := e.Device.Read(ctx, channels)

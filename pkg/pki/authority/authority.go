@@ -21,6 +21,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
@@ -158,11 +160,7 @@ func (a *Authority) CertificatePEM() []byte { return encodeCertificate(a.current
 // TrustPEM returns the certificates of all trusted CAs, for peers and for the caBundle of
 // the APIServices.
 func (a *Authority) TrustPEM() []byte {
-	var bundle []byte
-	for _, cert := range a.current.Load().trusted {
-		bundle = append(bundle, encodeCertificate(cert.Raw)...)
-	}
-	return bundle
+	return xslices.FlatMap(a.current.Load().trusted, func(cert *x509.Certificate) []byte { return encodeCertificate(cert.Raw) })
 }
 
 // Pool returns the certificates of TrustPEM as a pool.

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/siderolabs/gen/xslices"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
@@ -131,11 +132,7 @@ func resolve[T interface {
 	if c.timeIsUp() || tolerated {
 		return none
 	}
-	var names []string
-	for _, object := range list[T](c) {
-		names = append(names, object.GetName())
-	}
-	hint := typo.Hint(name, names)
+	hint := typo.Hint(name, xslices.Map(list[T](c), T.GetName))
 	looksLikeTypo := hint != ""
 	if looksLikeTypo || !mayBeAppliedLater {
 		err := field.NotFound(path, physicalrules.Cut(name))

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/podapi/probeapi"
@@ -108,11 +110,7 @@ func (d *remoteDevice) Read(ctx context.Context, channels []driver.Channel) ([]d
 	for len(samples) < len(channels) {
 		part := channels[len(samples):]
 		part = part[:min(len(part), probeapi.MaxDeviceChannels)]
-		apiChannels := make([]probeapi.Channel, len(part))
-		for i, c := range part {
-			apiChannels[i] = probeapi.ChannelOf(c)
-		}
-		response, err := d.probe.client.Read(ctx, d.target, apiChannels)
+		response, err := d.probe.client.Read(ctx, d.target, xslices.Map(part, probeapi.ChannelOf))
 		if err != nil {
 			return nil, d.driverError(err)
 		}

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -46,10 +47,7 @@ func (s *session) pullError(ctx context.Context, image string, err error) error 
 		failure.Class = nodeerror.NodeError
 		failure.Detail = "image " + name + " did not arrive in time: check that the machine can reach the registry and may read the image"
 	default:
-		reason := apid.Scrub(withoutPullNoise(client.Status(err).Message()))
-		if reason == "" {
-			reason = code.String()
-		}
+		reason := cmp.Or(apid.Scrub(withoutPullNoise(client.Status(err).Message())), code.String())
 		failure.Detail = "image " + name + ": " + reason
 	}
 	return failure

@@ -1,6 +1,7 @@
 package conditions
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -12,11 +13,7 @@ import (
 // the Unit, and trips nothing.
 func (m *Monitor) followMissingValues(now time.Time) (missing runtimeapi.MissingValues) {
 	tags := m.tagsWithoutValue(lacksGoodValue)
-	for tag := range m.missingSince {
-		if !slices.Contains(tags, tag) {
-			delete(m.missingSince, tag)
-		}
-	}
+	maps.DeleteFunc(m.missingSince, func(tag string, _ time.Time) bool { return !slices.Contains(tags, tag) })
 	for _, tag := range tags {
 		if m.missingSince[tag].IsZero() {
 			m.missingSince[tag] = now

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/utils/ptr"
 	kjson "sigs.k8s.io/json"
 
@@ -184,10 +185,7 @@ func (c *Config) addTags(entries []json.RawMessage, channels map[string]plantcon
 
 // addSources adds the tags of tagsFrom, and returns its entries. Each entry, called a source, makes tags from the channels of an IOModule.
 func (c *Config) addSources(raw []json.RawMessage, channels map[string]plantconfig.Channels, previous *Config) []plantconfig.Source {
-	explicit := make([]runtimeapi.TagKey, len(c.Tags))
-	for i, t := range c.Tags {
-		explicit[i] = t.TagKey
-	}
+	explicit := xslices.Map(c.Tags, func(t *Tag) runtimeapi.TagKey { return t.TagKey })
 	sources := c.decodeSources(raw)
 	// Tags with the same origin share their settings, which saves memory in a Unit with many equal devices.
 	type origin struct {

@@ -3,6 +3,8 @@ package config
 import (
 	"slices"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
 
@@ -28,11 +30,8 @@ func Matching(tags []*Tag, patterns []string) []*Tag {
 	if len(patterns) == 0 {
 		return tags
 	}
-	var matching []*Tag
-	for _, i := range runtimeapi.Select(len(tags), func(i int) runtimeapi.TagKey { return tags[i].TagKey }, patterns) {
-		matching = append(matching, tags[i])
-	}
-	return matching
+	indices := runtimeapi.Select(len(tags), func(i int) runtimeapi.TagKey { return tags[i].TagKey }, patterns)
+	return xslices.Map(indices, func(i int) *Tag { return tags[i] })
 }
 
 // ByModule groups tags by the name of their IOModule. See GroupBy.

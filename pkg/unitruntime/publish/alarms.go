@@ -3,6 +3,8 @@ package publish
 import (
 	"encoding/json"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
@@ -85,9 +87,5 @@ func (r *recorder) allAlarms() []change {
 	all := r.alarms
 	r.mu.Unlock()
 	now := r.clock.Now().UnixMilli()
-	events := make([]change, len(all))
-	for i, a := range all {
-		events[i] = change{Sample: sampleOfAlarm(a, now), index: alarmIndex}
-	}
-	return events
+	return xslices.Map(all, func(a runtimeapi.StoredAlarm) change { return change{Sample: sampleOfAlarm(a, now), index: alarmIndex} })
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/pkg/device"
 	"github.com/fieldplane/fieldplane/pkg/device/reading"
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -112,11 +114,7 @@ func (d *Device) ReadNow(ctx context.Context, path driver.Device, tags []*config
 }
 
 func pointsOf(tags []*config.Tag) []*reading.Point {
-	points := make([]*reading.Point, len(tags))
-	for i, t := range tags {
-		points[i] = &t.Point
-	}
-	return points
+	return xslices.Map(tags, func(t *config.Tag) *reading.Point { return &t.Point })
 }
 
 func (d *Device) tryRead(ctx context.Context, path driver.Device, channels []driver.Channel) ([]driver.Sample, error) {
@@ -129,14 +127,6 @@ func (d *Device) tryRead(ctx context.Context, path driver.Device, channels []dri
 		return nil, err
 	}
 	return samples, nil
-}
-
-func channelsOf(tags []*config.Tag) []driver.Channel {
-	channels := make([]driver.Channel, len(tags))
-	for i, t := range tags {
-		channels[i] = t.Channel
-	}
-	return channels
 }
 
 // readAll reads channels. It returns an error if the driver does not return one sample for each.

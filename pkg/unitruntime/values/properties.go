@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/pkg/device/protocol"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/plantconfig"
@@ -124,7 +126,7 @@ func (d *Device) readRanges(ctx context.Context, tags []*config.Tag) ranges {
 }
 
 func (d *Device) readProperties(ctx context.Context, tags []*config.Tag) ([]driver.Sample, error) {
-	channels := channelsOf(tags)
+	channels := xslices.Map(tags, func(t *config.Tag) driver.Channel { return t.Channel })
 	for i := range channels {
 		channels[i].WithProperties = true
 	}

@@ -331,12 +331,9 @@ func (s *Store) setUnits(tags []*config.Tag, samples []driver.Sample) {
 // quality returns the current quality.
 func (c *cell) quality(now instant) quality {
 	s := qualityInput{
-		problem: c.tag.Problem, writeOnly: !c.tag.Readable(), down: c.source.down != outage{}, cause: c.source.down.message,
+		problem: cmp.Or(c.tag.Problem, c.source.problem), writeOnly: !c.tag.Readable(),
+		down: c.source.down != outage{}, cause: c.source.down.message, halt: c.source.halt,
 		sampled: c.sampled, status: c.status, message: c.extras().message, hasValue: c.value.Exists(), period: c.tag.Period,
-		halt: c.source.halt,
-	}
-	if s.problem == "" {
-		s.problem = c.source.problem
 	}
 	if c.sampled {
 		s.responseAge = now.moment - c.requestedAt()

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/pkg/util/texts"
 )
 
@@ -52,11 +54,7 @@ func (e EntryError) Error() string {
 type Errors []EntryError
 
 func (e Errors) Error() string {
-	texts := make([]string, len(e))
-	for i, entry := range e {
-		texts[i] = entry.Error()
-	}
-	return strings.Join(texts, "; ")
+	return strings.Join(xslices.Map(e, EntryError.Error), "; ")
 }
 
 // Set is a valid declaration. Its zero value is empty.

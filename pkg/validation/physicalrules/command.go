@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -28,11 +29,7 @@ const (
 
 // UnitCommands returns all commands.
 func UnitCommands() []physical.UnitCommandName {
-	var all []physical.UnitCommandName
-	for _, command := range isa88.Commands() {
-		all = append(all, physical.UnitCommandName(command))
-	}
-	return all
+	return xslices.Map(isa88.Commands(), func(c isa88.Command) physical.UnitCommandName { return physical.UnitCommandName(c) })
 }
 
 // ValidateUnitCommand checks a command to a Unit, but not whether the Unit's state allows it.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -52,10 +53,7 @@ func (s scope) validateParameterName(path *field.Path, name string) field.ErrorL
 	case s.forbidsParameters:
 		return field.ErrorList{field.Forbidden(path, "must be absent: how the Unit stops must not depend on the run. Use a fixed value")}
 	case !slices.ContainsFunc(s.parameters, func(p physical.UnitParameter) bool { return p.Name == name }):
-		var names []string
-		for _, parameter := range s.parameters {
-			names = append(names, parameter.Name)
-		}
+		names := xslices.Map(s.parameters, func(p physical.UnitParameter) string { return p.Name })
 		fix := cmp.Or(typo.Hint(name, names), ": declare it, or correct the name")
 		return field.ErrorList{field.Invalid(path, Cut(name), "must be a name in spec.parameters"+fix)}
 	}

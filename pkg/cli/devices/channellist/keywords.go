@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
@@ -68,10 +70,8 @@ var (
 // tablesOf returns the Modbus tables that a cell names in words or by function codes. "FC 3/4" gives holding and input, and "Read Coils"
 // gives coil. It returns nil if any code or word is unknown.
 func tablesOf(cell string) []string {
-	var found []string
-	for _, code := range functionCode.FindAllStringSubmatch(strings.ToLower(cell), -1) {
-		found = append(found, tablesByCode[code[1]+code[2]])
-	}
+	codes := functionCode.FindAllStringSubmatch(strings.ToLower(cell), -1)
+	found := xslices.Map(codes, func(code []string) string { return tablesByCode[code[1]+code[2]] })
 	// The text that remains without codes and filler words must be the name of a table, in singular or plural.
 	withoutCodes := normalize(functionCode.ReplaceAllString(cell, ""))
 	if name := aroundTable.ReplaceAllString(withoutCodes, ""); name != "" {

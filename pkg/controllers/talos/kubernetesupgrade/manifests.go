@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/siderolabs/gen/xslices"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -115,9 +116,6 @@ func (s *subject) readManifests(ctx context.Context, m Machine) ([]*unstructured
 	if len(items) == 0 {
 		return nil, fmt.Errorf("TalosMachine %s reports no manifests yet", m.title())
 	}
-	objects := make([]*unstructured.Unstructured, len(items))
-	for i, item := range items {
-		objects[i] = &unstructured.Unstructured{Object: item}
-	}
+	objects := xslices.Map(items, func(item map[string]any) *unstructured.Unstructured { return &unstructured.Unstructured{Object: item} })
 	return objects, nil
 }

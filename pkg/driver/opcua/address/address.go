@@ -19,6 +19,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
@@ -65,10 +67,7 @@ const (
 
 // Range returns the index as a NumericRange (OPC 10000-4, 7.27).
 func (p Part) Range() string {
-	numbers := make([]string, len(p.Index))
-	for i, n := range p.Index {
-		numbers[i] = strconv.FormatUint(uint64(n), 10)
-	}
+	numbers := xslices.Map(p.Index, func(n uint32) string { return strconv.FormatUint(uint64(n), 10) })
 	return strings.Join(numbers, ",")
 }
 

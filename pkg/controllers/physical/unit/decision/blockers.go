@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -173,10 +174,7 @@ func storableBlockers(all []v1alpha1.UnitBlocker) (listed []v1alpha1.UnitBlocker
 
 // describeBlockers joins the messages of the first blockers.
 func describeBlockers(blockers []v1alpha1.UnitBlocker) string {
-	messages := make([]string, len(blockers))
-	for i, blocker := range blockers {
-		messages[i] = blocker.Message
-	}
+	messages := xslices.Map(blockers, func(blocker v1alpha1.UnitBlocker) string { return blocker.Message })
 	return notice.Printable(joinSome(messages), notice.Max)
 }
 
@@ -215,7 +213,8 @@ func (b *statusBuilder) unitBlockers() []v1alpha1.UnitBlocker {
 		add(v1alpha1.ReasonUnitDeleted, "the Unit is being deleted")
 	}
 	if localDecision := b.Runtime.localDecision(b.Unit); localDecision != nil {
-		cause := cmp.Or(joinSome(messagesOfCauses(localDecisionCauses(localDecision))), "the runtime has completed the run")
+		messages := xslices.Map(localDecisionCauses(localDecision), func(c v1alpha1.UnitHoldCause) string { return c.Message })
+		cause := cmp.Or(joinSome(messages), "the runtime has completed the run")
 		add(v1alpha1.ReasonRuntimeHolds, cause)
 	}
 	return all

@@ -84,14 +84,6 @@ func holdCause(cause runtimeapi.HoldCause, at *metav1.Time) v1alpha1.UnitHoldCau
 	}
 }
 
-func messagesOfCauses(causes []v1alpha1.UnitHoldCause) []string {
-	var messages []string
-	for _, cause := range causes {
-		messages = append(messages, cause.Message)
-	}
-	return messages
-}
-
 // HoldsAtOnce reports whether a state of a device holds the Unit without a delay. The state Unknown does so only after unknownHoldAfter.
 func HoldsAtOnce(state v1alpha1.ModuleState) bool {
 	return state == v1alpha1.ModuleFault || state == v1alpha1.ModuleOffline

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/podapi/runtimeapi"
 )
@@ -87,7 +89,8 @@ func describeSafe(reported *runtimeapi.ReportedState, hasSafeWhen bool) (reason,
 	switch {
 	case len(reported.Sent) > 0:
 		return v1alpha1.ReasonSafeValuesSent,
-			"every device has accepted its safe values. These cannot be read back: " + joinSome(qualifiedNames(reported.Sent))
+			"every device has accepted its safe values. These cannot be read back: " +
+				joinSome(xslices.Map(reported.Sent, runtimeapi.TagKey.Path))
 	case hasSafeWhen:
 		return v1alpha1.ReasonConfirmed, "the equipment shows its safe state"
 	case reported.Confirmed > 0:

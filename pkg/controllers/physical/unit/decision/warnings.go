@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/siderolabs/gen/xslices"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -43,7 +44,7 @@ func (b *statusBuilder) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.Comma
 	add(v1alpha1.ReasonAlarmsActive, "active alarms", alarms, unlistedAlarms)
 	add(v1alpha1.ReasonBypassed, "bypassed", otherBypasses, 0)
 	add(v1alpha1.ReasonWrittenByOtherTag, "a Unit in another namespace writes the same endpoint and address as",
-		qualifiedNames(b.WrittenElsewhere), 0)
+		xslices.Map(b.WrittenElsewhere, runtimeapi.TagKey.Path), 0)
 	return all
 }
 
@@ -87,12 +88,4 @@ func listNames(names []string, unlisted int) string {
 	list := texts.ShortenBytes(strings.Join(names[:shown], ", "), maxWarningList)
 	omitted := len(names) - shown + max(unlisted, 0)
 	return shortlist.AndMore(list, omitted)
-}
-
-func qualifiedNames(tags []runtimeapi.TagKey) []string {
-	var names []string
-	for _, tag := range tags {
-		names = append(names, tag.Path())
-	}
-	return names
 }

@@ -57,6 +57,10 @@ func (o *Outputs) inheritService(w *writer, now time.Time) {
 		}
 		return
 	}
+	if w.stop.Owes() && w.outOfService() {
+		// As a standby, this runtime has released the device, and has counted its safe values as written.
+		w.forgetHold()
+	}
 	// The values that the previous runtime has written may have started equipment.
 	for _, write := range m.Desired.Written {
 		if p := w.byKey[write.TagKey]; p != nil {

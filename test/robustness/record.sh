@@ -3,8 +3,9 @@
 set -euo pipefail
 records=$(realpath -m "${1:?usage: record.sh DIRECTORY [TEST FLAGS]}")
 shift
-cd "$(dirname "${BASH_SOURCE[0]}")/fast"
-. ../../../hack/env.sh
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+. hack/env.sh
+cd test/robustness/fast
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 library=$(go env GOROOT)/src

@@ -230,12 +230,12 @@ func mutants() []mutant {
 		faulty:  `false`,
 		rule:    `Owed/(forgotten|running)`,
 	}, {
-		name:    "a refused watchdog resumes before the stop command",
-		file:    "pkg/unitruntime/outputs/stop/debt.go",
+		name: "a refused watchdog resumes before the stop command",
+		file: "pkg/unitruntime/outputs/stop/debt.go",
 		correct: `d.debt = owesCommand
 		d.commands.Needed = true`,
-		faulty:  `d.debt = owesNothing`,
-		rule:    `Owed/(started|running)`,
+		faulty: `d.debt = owesNothing`,
+		rule:   `Owed/(started|running)`,
 	}, {
 		name:    "the advice knows no manual run",
 		file:    "pkg/controllers/physical/unit/decision/advice.go",
